@@ -1,5 +1,6 @@
-//! The texts that users sign, letter by letter. If one changes, signatures under the old text
-//! become worthless.
+//! Pins the exact text of the messages that users and signers sign, mostly with golden files
+//! (`same_text`). Any change to a message invalidates the signatures over its old text in existing
+//! logs.
 
 use crate::{
     commands::{frost_plan, txid},
@@ -30,14 +31,17 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// An ID that isn't enrolled yet.
 const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 
+/// Proposes `subject`, and returns the message that `ANN` would sign to approve it.
 fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
     let command = propose(ledger, 1, subject);
     ledger.execute(command).unwrap();
     ledger.approval_message(proposal_id(1), ANN, Vote::Approve)
 }
 
+/// A copy of the policy in force, with the next version number.
 fn next(ledger: &TestLedger) -> Policy {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
@@ -49,7 +53,7 @@ fn whoever_vouches_for_a_report_signs_its_hash() {
     same_text("evidence-report.v1.txt", &approval_message::evidence(LOG, Digest([7; 32])));
 }
 
-/// It also says what the payment waits for.
+/// The amount is above the threshold, so the message also shows the time lock.
 #[test]
 fn a_payment_approval_message_says_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
@@ -65,7 +69,8 @@ fn a_payment_approval_message_says_what_is_unusual() {
     );
 }
 
-/// It also says that a contract gets it.
+/// With `subtract_fee`, the message shows the minimum that arrives. It also flags a destination
+/// that is a contract.
 #[test]
 fn a_payment_approval_message_says_how_much_arrives() {
     let mut ledger = TestLedger::with_officers();
@@ -83,7 +88,8 @@ fn a_payment_approval_message_says_how_much_arrives() {
     }
 }
 
-/// A compromised server once hid a whole false message in the payment hash of a Bitcoin withdrawal.
+/// Regression test: a compromised server could hide an entire forged message in the payment hash of
+/// a Bitcoin withdrawal.
 #[test]
 fn only_lightning_has_invoices() {
     let mut ledger = TestLedger::with_officers();
@@ -134,7 +140,7 @@ fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     );
 }
 
-/// One change of each kind that an institution with officers can propose at once.
+/// One `UserChange` of each kind that is valid in a fresh `TestLedger::with_officers()`.
 pub(crate) fn users_changes() -> Vec<UserChange> {
     let groups = || [label("treasury")].into();
     let key = ApprovalKey::Ed25519 { key: public(&key_of(EVA.0)) };
@@ -232,7 +238,7 @@ fn the_approval_messages_about_stuck_payments_name_them() {
     same_text("approve-excluded.v1.txt", &asks(&mut foreign, excluded));
 }
 
-/// It also names the client.
+/// Shows the ledger's balance and the on-chain balance, and names the client to be credited.
 #[test]
 fn an_approval_message_about_a_discrepancy_shows_both_records() {
     let mut ledger = TestLedger::with_officers();
@@ -255,8 +261,8 @@ fn the_genesis_message_has_every_word_of_the_governance_config() {
     same_text("genesis.v1.txt", &approval_message::genesis(&governance_with_officers()));
 }
 
-/// A network and its testnet have the same units. The text must tell them apart, because a
-/// genesis signature covers nothing else.
+/// Genesis signatures cover only the message, so changing any field must change the text. That
+/// includes swapping a testnet for its mainnet, which has the same units.
 #[test]
 fn no_two_governance_configs_read_alike() {
     let network = Network::LITECOIN;

@@ -1,6 +1,9 @@
-//! Attempts at a transfer. On Litecoin all of them spend the same UTXOs, and on Ethereum they have the
-//! same account nonce, so at most one can take effect. A signature may exist that nobody has shown. So
-//! a transfer fails only once every signer that an attempt named has abstained.
+//! Tests of attempts, the numbered transactions that signers are authorized to sign for a transfer.
+//!
+//! All attempts of a transfer spend the same UTXOs (Litecoin) or use the same nonce (Ethereum), so
+//! at most one can confirm. A signature may exist without being in the log, so a transfer can fail
+//! only after every signer named in an attempt has *abstained*: promised that it has not signed and
+//! never will.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -9,6 +12,7 @@ use strongroom_domain::{
     wallet::Funds,
 };
 
+/// The client's LTC balance that isn't locked.
 fn available(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().available().units()
 }
@@ -26,7 +30,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.refused(ledger.attempt(1, 2), ErrorCode::AttemptState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    assert_eq!(ledger.execute(ledger.attempt(1, 1)), Ok(vec![]), "a repeated step is no news");
+    assert_eq!(ledger.execute(ledger.attempt(1, 1)), Ok(vec![]), "the command is idempotent");
     ledger.refused(ledger.attempt(1, 3), ErrorCode::AttemptState);
     let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
@@ -40,6 +44,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
         ErrorCode::WalletReserved,
     );
     ledger.execute(ledger.attempt(1, 2)).unwrap();
+    // Signers sign only the latest attempt.
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::AttemptState);
     assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
@@ -111,7 +116,8 @@ fn a_utxo_or_account_nonce_is_set_aside_once() {
 #[test]
 fn a_wallet_pays_no_more_than_it_has() {
     let mut ledger = TestLedger::funded();
-    // The account covers it, but the wallet doesn't, because its deposits were spent elsewhere.
+    // A reorg reverts a deposit after both transfers are approved, so the wallet can't cover the
+    // second.
     ledger.start_signing(1, ETH_WALLET, 900_000);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.approve_transfer(2, ETH_WALLET, 890_000);
@@ -147,7 +153,7 @@ fn the_chains_steps_come_in_order_and_may_be_repeated() {
     ledger.refused(signed(1, 2), ErrorCode::AttemptState);
     ledger.execute(signed(1, 1)).unwrap();
     assert_eq!(ledger.execute(signed(1, 1)), Ok(vec![]));
-    // After a signature, the next attempt must cost more. This one costs the same.
+    // Once an attempt is signed, the next must pay a higher fee. This one pays the same.
     ledger.refused(ledger.attempt(1, 2), ErrorCode::AttemptState);
     ledger.refused(fail(1), ErrorCode::TransferState);
     ledger.refused(broadcast(1, 2), ErrorCode::AttemptState);
@@ -175,7 +181,7 @@ fn only_the_approved_payment_can_confirm() {
     ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::MaxFee);
 }
 
-/// These are the signers that any of its attempts named.
+/// Requires a valid abstention from exactly the signers that any attempt named, here 1 and 3.
 #[test]
 fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     let mut ledger = TestLedger::funded();
@@ -187,7 +193,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
         vec![],
         vec![promise(1)],
         vec![promise(1), promise(1)],
-        // Two of the three participants, but 2 was never asked, and 1 may have signed with 3.
+        // A threshold of abstentions isn't enough: 2 was never named, and 1 and 3 may have signed.
         vec![promise(1), promise(2)],
         vec![promise(1), promise(2), promise(3)],
         vec![forged, promise(3)],
@@ -195,6 +201,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     ] {
         ledger.refused(fail_with(1, few), ErrorCode::TransferAbstentions);
     }
+    // A second attempt adds signer 2 to those that must abstain.
     let mut again = ledger.clone();
     let Command::AuthorizeAttempt { transfer, mut attempt, spends } = again.attempt(1, 2) else {
         unreachable!()
@@ -207,7 +214,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     assert_eq!(status(&ledger, 1), "failed");
 }
 
-/// Its approvals can't be used again.
+/// Its funds and nonce are released, and its approvals are voided so that they can't be reused.
 #[test]
 fn a_failed_transfer_gives_everything_back() {
     let mut ledger = TestLedger::funded();

@@ -1,5 +1,7 @@
-//! Dates, change, fees and approvals that a hostile server can't claim. It writes the log, but every
-//! signer decides each command again, and accepts no entry with what is refused here.
+//! Dates, change outputs, fees and approvals that a compromised server can't falsify.
+//!
+//! The server writes the log, but every signer decides each recorded command again. A command that
+//! is refused here therefore can't appear in any entry that signers accept.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, approval_message::Vote};
@@ -42,6 +44,8 @@ fn a_proposal_expires_at_its_time_and_not_before() {
     ledger.execute(expire).unwrap();
 }
 
+/// The server can't inflate the wallet with a change output from another transaction, or by listing
+/// one twice.
 #[test]
 fn change_comes_from_the_transfers_own_transaction() {
     let mut ledger = TestLedger::funded();
@@ -76,6 +80,7 @@ fn a_transfer_that_failed_on_its_chain_keeps_to_its_max_fee() {
     ledger.execute(fail_on_chain(1, 1)).unwrap();
 }
 
+/// Replays a vote on a second transfer with the same amount and destination.
 #[test]
 fn approvals_of_a_failed_transfer_do_not_count_for_another_one() {
     let mut ledger = TestLedger::funded();

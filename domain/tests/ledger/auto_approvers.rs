@@ -1,6 +1,9 @@
-//! Auto-approvers approve transfers up to a limit over time, and book transfers, and decide nothing else. Whoever steals the
-//! auto-approvers' keys could approve anything that auto-approvers alone can. So the log refuses policies and
-//! groups by which auto-approvers could pay any sum.
+//! Tests of auto-approvers: services that vote in place of humans, on transfers and book transfers
+//! only.
+//!
+//! An attacker who steals their keys can approve anything that they can approve on their own. The
+//! log therefore refuses any policy or group membership that would let auto-approvers alone
+//! withdraw without a velocity limit.
 
 use crate::{book_transfers, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
@@ -21,7 +24,7 @@ fn auto_approver(id: UserId, group: &str) -> User {
     User { auto_approver: true, ..user(id, &[Role::Approver], &[group]) }
 }
 
-/// An institution with two auto-approvers in a group of their own.
+/// A funded ledger with the auto-approvers `ONE` and `TWO` in a group of their own.
 fn book_with_auto_approvers() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
@@ -30,7 +33,7 @@ fn book_with_auto_approvers() -> TestLedger {
     ledger
 }
 
-/// Two auto-approvers approve payments in LTC.
+/// Changes the LTC rule so that two auto-approvers approve withdrawals of up to 10 000.
 fn ask_auto_approvers(policy: &mut Policy) {
     let tiers = vec![ApprovalTier {
         up_to: Amount::new(10_000),
@@ -40,17 +43,19 @@ fn ask_auto_approvers(policy: &mut Policy) {
     policy.rules[0].effect = Tiers { measure: Measure::AssetAmount(LTC), tiers }.into();
 }
 
-/// The proposal of a change of users.
+/// Proposes a user change, as proposal 9.
 fn users(ledger: &TestLedger, change: UserChange) -> Command {
     governance::propose(ledger, 9, Subject::Users(change))
 }
 
+/// Adds a daily velocity limit.
 fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
     policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per, max }));
 }
 
 const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
 
+/// An amount limit per wallet is enough. Limits by count, or per destination or client, are not.
 #[test]
 fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
     let mut ledger = book_with_auto_approvers();
@@ -74,7 +79,8 @@ fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
     ledger.execute(limited).unwrap();
 }
 
-/// The policy asks two of the board, without a limit over time.
+/// The default policy requires two `board` approvals and has no velocity limit, so the board can
+/// include only one auto-approver.
 #[test]
 fn a_group_cannot_get_enough_auto_approvers_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();

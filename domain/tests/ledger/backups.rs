@@ -1,6 +1,8 @@
-//! Backups of shares, drills with them, and restored shares. The shards of a backup are with users,
-//! so the log has only the signer's report of it. Signers sign these reports, so that a server can't
-//! invent a backup. A backup is of one epoch, and can't restore a share of another.
+//! Tests of key share backups, recovery drills, and restoring a share from a backup.
+//!
+//! Backup shards are held by users (`officers`), so the log contains only the signer's report. The
+//! signer signs it, so the server can't fabricate a backup. A backup belongs to one *epoch*
+//! (generation of shares) and can't restore a share of another.
 
 use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
@@ -10,14 +12,17 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// The users who hold the backup shards.
 const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
+/// Signs a backup report with its signer's identity key, and returns the command that records it.
 fn signed_backup(mut backed_up: BackedUp) -> Command {
     let text = approval_message::backup(LOG, FROST_KEY, &backed_up);
     backed_up.signature = sign(&key_of(backed_up.signer.0), &text);
     Command::BackUpKey { key: FROST_KEY, backed_up }
 }
 
+/// A valid but unsigned report of a 2-of-3 backup.
 fn report(participant: SignerId, taken_at: Timestamp) -> BackedUp {
     BackedUp {
         signer: participant,
@@ -30,12 +35,14 @@ fn report(participant: SignerId, taken_at: Timestamp) -> BackedUp {
     }
 }
 
+/// Like `signed_backup`, for a drill report.
 fn signed_drill(mut drilled: RecoveryDrilled) -> Command {
     let text = approval_message::drill(LOG, FROST_KEY, &drilled);
     drilled.signature = sign(&key_of(drilled.signer.0), &text);
     Command::DrillKey { key: FROST_KEY, drilled }
 }
 
+/// A valid but unsigned report of a drill by two shard holders.
 fn practice(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
     let officers = OFFICERS[..2].to_vec();
     RecoveryDrilled {
@@ -47,7 +54,7 @@ fn practice(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
     }
 }
 
-/// A share that was backed up, and a drill an hour later.
+/// A ledger in which signer 1 backed up its share and ran a drill an hour later.
 pub(crate) fn drilled() -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
@@ -56,6 +63,7 @@ pub(crate) fn drilled() -> TestLedger {
     ledger
 }
 
+/// Proposes to restore signer 1's share. A key change without helpers restores from a backup.
 fn restore(ledger: &TestLedger) -> Command {
     let change = KeyChange {
         key: FROST_KEY,
@@ -87,7 +95,7 @@ fn backups_and_drills_are_signed_by_the_signer() {
     ledger.refused(altered, ErrorCode::KeyBackup);
 }
 
-/// An older report is refused.
+/// Recording the same report again is a no-op, but an older or conflicting one is refused.
 #[test]
 fn a_repeated_report_changes_nothing() {
     let mut ledger = drilled();
@@ -102,7 +110,7 @@ fn a_repeated_report_changes_nothing() {
     let other = BackedUp { threshold: 3, ..report(signer(1), taken_at) };
     let three = vec![Bytes(vec![2; 33]); 3];
     ledger.refused(signed_backup(BackedUp { commitment: three, ..other }), ErrorCode::KeyBackup);
-    // A later backup replaces it, and needs its own drill.
+    // A later backup replaces the earlier one, and needs its own drill.
     ledger.wait(60);
     ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
     assert!(ledger.state.keys[&FROST_KEY].existing().unwrap().drilled.is_empty());
@@ -113,7 +121,7 @@ fn a_repeated_report_changes_nothing() {
 fn a_report_of_the_future_or_of_last_week_is_refused() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
-    // A signer's clock may be 10 minutes ahead.
+    // A signer's clock may be up to 10 minutes ahead.
     ledger.refused(signed_backup(report(signer(1), now.plus_seconds(601))), ErrorCode::KeyBackup);
     ledger.wait(8 * 86_400);
     ledger.refused(signed_backup(report(signer(1), now)), ErrorCode::KeyBackup);
@@ -138,7 +146,7 @@ fn a_backup_has_known_officers_and_needs_two() {
     }
 }
 
-/// A backup is current if it is of the present shares.
+/// A backup is current if it belongs to the key's current epoch.
 #[test]
 fn a_drill_needs_enough_officers_of_a_current_backup() {
     let ledger = drilled();
@@ -167,14 +175,15 @@ fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     assert_eq!(change.participants.len(), 3);
     assert!(!change.approved);
     ledger.approve(change.proposal, &[ANN, BEN]);
-    // The quorum agreed to use a backup, not helpers.
+    // The quorum approved a restore from backup, so a retry can't switch to other signers as
+    // helpers.
     let helpers = vec![signer(2), signer(3)];
     let reason = "no officer came".to_owned();
     let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason };
     ledger.refused(retry, ErrorCode::CeremonyPlan);
 }
 
-/// No reader accepts a log in which the server has changed a report.
+/// Verifiers reject a log in which the server has altered a report.
 #[test]
 fn a_forged_backup_or_drill_is_refused() {
     crate::forgery::check_cannot_be_altered(&drilled().history, |command| {

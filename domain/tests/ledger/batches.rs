@@ -1,4 +1,9 @@
-//! Batches: one transaction pays several approved transfers. Members have the numbers from 1 on, and each pays 1 000.
+//! Tests of batches, in which one transaction pays several approved transfers (its *members*) and
+//! they share the fee.
+//!
+//! A batch is itself a transfer, with attempts of its own. Members leave it only together, after
+//! every named signer has *abstained* (promised never to sign it). Here members are numbered from
+//! 1, and each pays 1 000.
 
 use crate::{
     commands::*,
@@ -20,12 +25,15 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// The batch's transfer number.
 const BATCH: u8 = 0x70;
 const OTHER_BATCH: u8 = 0x71;
+/// The client's initial LTC balance.
 const DEPOSITED: u128 = 1_800_000;
 const OTHER_PAYEE: &str = "rltc1qother";
 
-/// A log with two destinations.
+/// A funded ledger whose policy also allowlists [`OTHER_PAYEE`] and lets a cancellation cost up to
+/// 9 000.
 fn with_two_destinations() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0xb2)), |policy| {
@@ -39,11 +47,12 @@ fn with_two_destinations() -> TestLedger {
         policy.destinations.push(other);
         policy.cancellation_fees.insert(network, Amount::new(9_000));
     });
-    // The destinations have cooled off.
+    // Wait out the new destination's cooling-off period.
     ledger.wait(3_600);
     ledger
 }
 
+/// Requests and approves transfer `n`.
 fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     let proposal = transfer_proposal(n);
     let expires_at = ledger.in_an_hour();
@@ -64,10 +73,12 @@ fn approved(max_fees: &[u128]) -> TestLedger {
     ledger
 }
 
+/// The UTXO of one of the fixture's deposits (1 to 3), worth 600 000.
 fn utxo(deposit: u8) -> OutPoint {
     OutPoint { txid: txid(deposit), vout: 0 }
 }
 
+/// Forms a batch and authorizes its first attempt, which spends `utxo`.
 fn batch_spending(batch: u8, members: &[u8], fee: u128, utxo: OutPoint) -> Command {
     Command::AuthorizeBatch {
         batch: transfer(batch),
@@ -77,6 +88,7 @@ fn batch_spending(batch: u8, members: &[u8], fee: u128, utxo: OutPoint) -> Comma
     }
 }
 
+/// Forms [`BATCH`], spending the first deposit.
 fn batch(members: &[u8], fee: u128) -> Command {
     batch_spending(BATCH, members, fee, utxo(1))
 }
@@ -88,6 +100,7 @@ fn signing() -> TestLedger {
     ledger
 }
 
+/// Confirms an attempt of [`BATCH`]. The rest of its input returns as change.
 fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
     let confirmed = Confirmed {
         attempt,
@@ -106,6 +119,7 @@ fn finalize(n: u8) -> Command {
     Command::FinalizeTransfer { transfer: transfer(n) }
 }
 
+/// Returns a fresh proposal ID, and the command that opens it.
 fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
     let proposal =
         ProposalId(Uuid::from_u128(0x7000 + u128::from(ledger.state.head.position.get())));
@@ -120,12 +134,14 @@ fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
     )
 }
 
+/// Proposes and approves `subject`.
 fn agree(ledger: &mut TestLedger, subject: Subject) {
     let (proposal, command) = propose(ledger, subject);
     ledger.execute(command).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
 }
 
+/// Freezes [`OTHER_PAYEE`], the destination of member 1 only.
 fn freeze_first_member(ledger: &mut TestLedger) {
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Destination { network: LTC.network(), address: address(OTHER_PAYEE) };
@@ -133,10 +149,12 @@ fn freeze_first_member(ledger: &mut TestLedger) {
     ledger.execute(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason })).unwrap();
 }
 
+/// The state names of members 1 to 3.
 fn states(ledger: &TestLedger) -> [&'static str; 3] {
     [1, 2, 3].map(|n| ledger.state.transfers[&transfer(n)].name())
 }
 
+/// Confirmed member `n`'s share of the batch's fee.
 fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
     let Transfer::Confirmed(payment) = &ledger.state.transfers[&transfer(n)] else {
         panic!("unpaid")
@@ -144,7 +162,8 @@ fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
     payment.confirmed.fee.units()
 }
 
-/// Checks the client's balance and holds, and that the books have what the wallet's UTXOs have.
+/// Checks how much the client has spent and has locked, and that the custody account matches the
+/// wallet's UTXOs.
 #[track_caller]
 fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
     let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
@@ -154,13 +173,14 @@ fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
     assert_eq!(u128::try_from(custody).unwrap(), funds.units());
 }
 
+/// The types of transfer `n`'s events, in order.
 fn story(ledger: &TestLedger, n: u8) -> Vec<&'static str> {
     let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
     let own = events.filter(|(stream, _)| *stream == Stream::Transfer(transfer(n)));
     own.map(|(_, event)| event.kind()).collect()
 }
 
-/// A log with the command and every event of batches.
+/// A log with the batch command and every batch event.
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = signing();
     ledger.execute(ledger.fail(BATCH)).unwrap();
@@ -183,6 +203,7 @@ fn a_member_has_the_story_of_a_single_payment() {
     assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
 }
 
+/// The fee is split evenly, except that no share exceeds its member's max fee.
 #[test]
 fn nobody_pays_more_than_their_max_fee() {
     for (fee, shares) in [(3, [1, 1, 1]), (901, [400, 100, 401]), (1_600, [1_000, 100, 500])] {
@@ -204,6 +225,7 @@ fn only_simple_approved_payments_join() {
     ledger.execute(ledger.request(5, LTC_WALLET, 1_000)).unwrap();
     ledger.approve_transfer(6, LTC_WALLET, 1_000);
     ledger.execute(ledger.attempt(6, 1)).unwrap();
+    // Empty, duplicate, subtract-fee, other wallet, unapproved, already signing, unknown.
     for members in [&[][..], &[1, 1], &[1, 3], &[1, 4], &[1, 5], &[1, 6], &[1, 9]] {
         ledger.refused(batch_spending(BATCH, members, 500, utxo(2)), ErrorCode::TransferState);
     }
@@ -237,7 +259,8 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     assert!(ledger.execute(undo(1)).is_err());
 }
 
-/// With UTXOs of its own, a member's end would erase what accounts must spend after a cancellation.
+/// If a member could reserve UTXOs of its own, ending it would erase the record of which outputs
+/// accounts must spend after a cancellation.
 #[test]
 fn a_members_repeated_attempt_reserves_no_utxos() {
     let mut ledger = signing();
@@ -249,6 +272,7 @@ fn a_members_repeated_attempt_reserves_no_utxos() {
 
 #[test]
 fn signers_check_each_member_and_name_the_bad_one() {
+    // Three ways to invalidate member 1: a freeze, expiry, and removal from the allowlist.
     let mut frozen = signing();
     freeze_first_member(&mut frozen);
     let mut expired = signing();
@@ -301,7 +325,7 @@ fn a_frozen_member_waits_alone_once_signers_abstain() {
     check_books(&ledger, 0, 6_000);
 }
 
-/// Otherwise a server could have them paid alone, against the quorum's decision.
+/// Otherwise the server could have them paid individually, against the quorum's decision.
 #[test]
 fn abstentions_dont_revive_members_of_a_canceled_batch() {
     let mut ledger = signing();
@@ -311,6 +335,8 @@ fn abstentions_dont_revive_members_of_a_canceled_batch() {
     check_books(&ledger, 0, 0);
 }
 
+/// Attempt 1 was never recorded as signed, but appears on chain while its cancellation is being
+/// signed.
 #[test]
 fn a_hidden_attempt_on_the_chain_pays_all_members() {
     let mut ledger = signing();
@@ -361,7 +387,8 @@ fn a_cancellation_ends_all_members() {
     assert!(ledger.state.opened_at.is_empty());
 }
 
-/// Otherwise a server could call a paid batch canceled, pay one member again, and the others with other UTXOs.
+/// Otherwise a compromised server could report a paid batch as canceled, then pay one member again
+/// from the cancellation's output and the others from unrelated UTXOs.
 #[test]
 fn all_money_of_a_canceled_batch_must_spend_its_output() {
     let mut ledger = signing();
@@ -416,6 +443,8 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().is_zero());
 }
 
+/// Observers (independent services that attest on-chain facts) attest the batch, and not each
+/// member.
 #[test]
 fn observers_must_see_the_batch_before_it_ends() {
     let mut ledger = with_observers(approved(&[1_000; 3]));
@@ -430,6 +459,8 @@ fn observers_must_see_the_batch_before_it_ends() {
     assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(1))), 0);
 }
 
+/// Signing emits an event for the batch and for each member, but only the batch's has the raw
+/// transaction.
 #[test]
 fn members_get_no_copies_of_the_transaction() {
     let mut ledger = signing();

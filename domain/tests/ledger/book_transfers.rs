@@ -1,5 +1,8 @@
-//! Book transfers change what clients are owed, and nothing on any chain. Money that can't be booked is also tested in
-//! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by auto-approvers in `auto_approvers.rs`.
+//! Tests of book transfers, which move balances between client accounts without an on-chain
+//! transaction. A book transfer is a proposal, and is posted by its last approval.
+//!
+//! Funds that can't be moved this way are also tested in `cancellations.rs`, `lightning.rs` and
+//! `travel.rs`, and approval by auto-approvers in `auto_approvers.rs`.
 
 use crate::{
     commands::seen,
@@ -27,15 +30,16 @@ use strongroom_domain::{
 use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
 
-/// A second client, who has nothing at first.
+/// A second client, who starts without funds.
 pub(crate) const BUYER: ClientId = ClientId(Uuid::from_u128(0x5c));
 pub(crate) const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
 const BUYER_ETH: AccountId = AccountId(Uuid::from_u128(0x2d));
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
-/// In each account of the first client.
+/// The initial balance of each of the first client's accounts.
 const MONEY: u128 = 1_800_000;
 
-/// Opens the buyer's accounts, and lets two of the group approve book transfers.
+/// Opens the buyer's accounts, and enacts a policy that permits book transfers with two approvals
+/// from `group`.
 pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
         ledger
@@ -45,7 +49,7 @@ pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.book_transfers = quorum(2, group));
 }
 
-/// An institution with an officer, in which two of the treasury approve book transfers.
+/// A funded ledger with officers, in which book transfers need two `treasury` approvals.
 fn exchange() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     allow(&mut ledger, "treasury");
@@ -57,6 +61,7 @@ fn side(accounts: &[AccountId], units: u128) -> BTreeMap<AccountId, Amount> {
     accounts.iter().map(|account| (*account, Amount::new(units))).collect()
 }
 
+/// A book transfer from one account to another.
 pub(crate) fn between(
     reference: &str,
     from: AccountId,
@@ -71,11 +76,12 @@ pub(crate) fn between(
     }
 }
 
-/// The buyer gets LTC from the first client.
+/// A book transfer of LTC from the first client to the buyer.
 pub(crate) fn sale(reference: &str, units: u128) -> BookTransfer {
     between(reference, LTC_ACCOUNT, BUYER_LTC, units)
 }
 
+/// The proposal ID, which is derived from the reference and the order date.
 fn id_of(book_transfer: &BookTransfer) -> ProposalId {
     ProposalId::ordered(&book_transfer.reference, book_transfer.ordered)
 }
@@ -86,11 +92,14 @@ fn propose(ledger: &TestLedger, book_transfer: &BookTransfer) -> Command {
     Command::Propose { proposal: id_of(book_transfer), subject, initiator: INITIATOR, expires_at }
 }
 
+/// Proposes a book transfer, and returns its proposal ID.
 pub(crate) fn open(ledger: &mut TestLedger, book_transfer: &BookTransfer) -> ProposalId {
     ledger.execute(propose(ledger, book_transfer)).unwrap();
     id_of(book_transfer)
 }
 
+/// Proposes and approves a book transfer, and checks that it was posted and left the clearing
+/// account at zero.
 pub(crate) fn carry_out(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
     let proposal = open(ledger, book_transfer);
     ledger.approve(proposal, &[ANN, BEN]);
@@ -98,6 +107,7 @@ pub(crate) fn carry_out(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
     assert_eq!(ledger.debit_balance(LedgerAccount::Clearing), 0);
 }
 
+/// Asserts that proposing the book transfer is refused with `code`.
 pub(crate) fn refused(ledger: &mut TestLedger, book_transfer: &BookTransfer, code: ErrorCode) {
     ledger.refused(propose(ledger, book_transfer), code);
 }
@@ -106,7 +116,7 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-/// Opens an account in the asset for each of so many clients.
+/// Opens one account in `asset` for each of `clients` clients.
 fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<AccountId> {
     let mut accounts = Vec::new();
     for n in 0..clients {
@@ -123,13 +133,13 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
     accounts
 }
 
-/// Each of the accounts gets so much from the payer.
+/// A book transfer in which `payer` pays `units` to each of `accounts`.
 fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u128) -> BookTransfer {
     let sum = units * u128::try_from(accounts.len()).unwrap();
     BookTransfer { to: side(accounts, units), ..between(reference, payer, payer, sum) }
 }
 
-/// The buyer gets 5 000 in ether, and pays 3 000 of it for 1 000 in LTC.
+/// A ledger in which the buyer received 5 000 wei, and then traded 3 000 of them for 1 000 litoshi.
 pub(crate) fn traded() -> TestLedger {
     let mut ledger = exchange();
     limit(&mut ledger, LimitPer::Client, MONEY);
@@ -154,7 +164,7 @@ fn a_trade_changes_all_balances_in_one_entry() {
     assert_eq!(kinds[6..], ["proposal.fulfilled"]);
 }
 
-/// Golden files beside those of `golden.rs`, which have one event of each type.
+/// Supplements the golden files of `golden.rs`, which cover only one event of each type.
 #[test]
 fn a_book_transfer_is_written_as_in_its_golden_files() {
     let mut ledger = exchange();
@@ -237,11 +247,13 @@ fn a_book_transfer_names_existing_accounts_once_with_an_amount() {
 #[test]
 fn a_book_transfer_takes_nothing_that_is_held() {
     let mut ledger = exchange();
+    // Locks 2 000: the amount plus the max fee.
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     refused(&mut ledger, &sale("trades", MONEY - 1_999), ErrorCode::AccountOverdraw);
     carry_out(&mut ledger, &sale("trades", MONEY - 2_000));
 }
 
+/// An `exchange` ledger with a freeze on `scope`.
 fn frozen(scope: FreezeScope) -> TestLedger {
     let mut ledger = exchange();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
@@ -264,6 +276,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", MONEY));
     ledger.approve(proposal, &[ANN]);
+    // A withdrawal locks part of the balance before the last approval arrives.
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let last_approval = ledger.vote(proposal, BEN, Vote::Approve);
     ledger.refused(last_approval.clone(), ErrorCode::AccountOverdraw);
@@ -278,6 +291,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
 fn what_a_client_gets_covers_their_overdraft_first() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("everything", MONEY));
+    // Reverting a deposit that the client has already spent leaves an overdraft of 600 000.
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     refused(&mut ledger, &sale("more", 1), ErrorCode::AccountOverdraft);
@@ -286,7 +300,8 @@ fn what_a_client_gets_covers_their_overdraft_first() {
     assert!(ledger.state.owing.is_empty());
 }
 
-/// Opens a book transfer that two must approve. After the first approval, an officer requires these approvals.
+/// Opens a book transfer that needs two approvals. After the first, a security officer tightens the
+/// requirement to `book_transfers`.
 fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.policy = quorum(3, "treasury");
@@ -325,6 +340,7 @@ fn the_reference_of_a_book_transfer_is_used_once() {
     refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
     let next_day = BookTransfer { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
     carry_out(&mut ledger, &next_day);
+    // Once the ID has been pruned from the state, its old order date prevents a replay.
     forget(&mut ledger);
     refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);
 }
@@ -345,7 +361,7 @@ fn a_book_transfer_has_the_id_that_follows_from_its_reference() {
     }
 }
 
-/// Each event repeats the reference, so the test takes the longest one.
+/// Every event repeats the reference, so the test uses the longest possible one.
 #[test]
 fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     let mut ledger = exchange();
@@ -356,11 +372,12 @@ fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
     let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
     let bytes = RecordedEntry::payload(command, events).unwrap().len();
-    // An overdraft, the name of an item and the longest amounts add less than 400 bytes to an event.
+    // An overdraft, an NFT's name and the longest amounts add less than 400 bytes to an event.
     assert!(bytes + 400 * BookTransfer::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
 }
 
-/// `forgery.rs` also changes each value of a book transfer's entries.
+/// Forges entries that omit the debit or post too early. `forgery.rs` additionally mutates every
+/// value in a book transfer's entries.
 #[test]
 fn readers_accept_postings_only_with_the_last_approval() {
     let mut ledger = exchange();
@@ -402,7 +419,7 @@ Asked by:"#;
     assert!(text.contains(question), "{text}");
 }
 
-/// Above ten accounts, approvers once signed without seeing any.
+/// Regression test: the approval message used to omit all accounts when there were more than ten.
 #[test]
 fn approvers_read_each_account_of_a_large_book_transfer() {
     let mut ledger = exchange();
@@ -421,6 +438,7 @@ fn limit_by(ledger: &mut TestLedger, per: LimitPer, max: VelocityLimit, scope: S
     ledger.execute(rules::tightened(ledger, |policy| policy.rules.push(limit))).unwrap();
 }
 
+/// Adds a daily limit of `units` litoshi on book transfers.
 pub(crate) fn limit(ledger: &mut TestLedger, per: LimitPer, units: u128) {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
     limit_by(ledger, per, max, Scope::default());
@@ -439,6 +457,7 @@ fn a_velocity_limit_covers_book_transfers_within_its_window() {
     carry_out(&mut ledger, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
     carry_out(&mut ledger, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
     ledger.approve_transfer(1, LTC_WALLET, 5_000);
+    // Usage is summed by the hour, so it takes up to an extra hour to leave the window.
     ledger.wait(86_400);
     refused(&mut ledger, &sale("e", 1), ErrorCode::Policy);
     ledger.wait(3_600);
@@ -477,7 +496,7 @@ fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
     let max = VelocityLimit::Value { minor_units: Amount::new(1_000) };
     limit_by(&mut ledger, LimitPer::All, max, Scope::default());
     refused(&mut ledger, &sale("a", 1), ErrorCode::Policy);
-    // A base unit is worth a cent.
+    // At this price, one base unit is worth one cent.
     ledger.execute(rules::quote(&ledger, 100_000_000)).unwrap();
     carry_out(&mut ledger, &sale("a", 999));
     refused(&mut ledger, &sale("b", 2), ErrorCode::Policy);
@@ -518,7 +537,8 @@ fn stored_bytes(entries: &[RecordedEntry]) -> usize {
     entries.iter().map(bytes).sum()
 }
 
-/// To see the numbers, run `cargo test -p strongroom-domain --test ledger log_bytes -- --nocapture`.
+/// Measures log growth. To see the numbers, run `cargo test -p strongroom-domain --test ledger
+/// log_bytes -- --nocapture`.
 #[test]
 fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     let mut ledger = exchange();
@@ -528,7 +548,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     tokens::receive(&mut ledger, 9, 10_u128.pow(14));
     let usdc = tokens::usdc();
     let mut book_transfers = Vec::new();
-    // In each asset, half of the clients have sold a usual amount to the other half.
+    // In each asset, half of the clients sell a typical amount to the other half.
     for (asset, payer, units) in [
         (LTC, LTC_ACCOUNT, 123_456_789),
         (ETH, ETH_ACCOUNT, 123_456_789_000_000_000),
@@ -554,7 +574,8 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     assert!(bytes < 3_000 * 500, "{bytes} bytes for 3,000 changed balances");
 }
 
-/// Its transaction has only 8 bytes, and its policy asks neither compliance nor observers.
+/// A baseline for comparison. It understates real sizes: the transaction has only 8 bytes, and the
+/// policy requires neither screening nor observers.
 #[test]
 fn log_bytes_of_a_withdrawal_to_a_new_address() {
     let mut ledger = orders::paying_anybody();

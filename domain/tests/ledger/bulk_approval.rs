@@ -1,5 +1,7 @@
-//! One signature approves several transfers and book transfers. Each test that records a list also checks that single votes
-//! would have had the same result.
+//! Tests of bulk approvals, in which one signature approves a list of transfers and book transfers.
+//!
+//! An approval that can no longer count is skipped without affecting the rest of the list. The
+//! `approve` helper also checks that individual votes would have had the same result.
 
 use crate::{
     book_transfers::{self, BUYER_LTC, between, sale},
@@ -20,17 +22,17 @@ use strongroom_domain::{
     why_left_out,
 };
 
-/// In the first client's account.
+/// The initial balance of the first client's account.
 const MONEY: u128 = 1_800_000;
 
-/// An institution in which two of the treasury approve transfers and book transfers.
+/// A funded ledger in which transfers and book transfers need two `treasury` approvals.
 fn exchange() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     book_transfers::allow(&mut ledger, "treasury");
     ledger
 }
 
-/// Requests payments of these amounts in LTC, numbered from 1.
+/// Requests LTC withdrawals of these amounts, numbered from 1, and returns their proposals.
 fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
     let requests = amounts.iter().zip(1..).map(|(amount, n)| {
         ledger.execute(ledger.request(n, LTC_WALLET, *amount)).unwrap();
@@ -39,19 +41,23 @@ fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
     requests.collect()
 }
 
-/// An approval of the proposals, with the approver's signature over any text.
+/// A bulk approval of `proposals` whose signature is over `text`, which need not be the right
+/// message.
 fn signed_over(text: &str, proposals: &[ProposalId], approver: UserId) -> Command {
     let key = key_of(approver.0);
     let evidence = VoteEvidence::Signature { signature: sign(&key, text) };
     Command::BulkApprove { proposals: proposals.to_vec(), approver, key: public(&key), evidence }
 }
 
+/// A correctly signed bulk approval. If the list is invalid and has no message, it signs an empty
+/// string.
 fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: UserId) -> Command {
     let text = bulk_approval_message(&ledger.state, proposals, approver).unwrap_or_default();
     signed_over(&text, proposals, approver)
 }
 
-/// Records a list, and returns the proposals whose approval counted.
+/// Records a bulk approval, checks that it is equivalent to individual votes, and returns the
+/// proposals for which it counted.
 fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) -> Vec<ProposalId> {
     let mut one_by_one = ledger.clone();
     let events = ledger.execute(approval(ledger, proposals, approver)).unwrap();
@@ -65,21 +71,23 @@ fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) 
     for id in &counted {
         expected.extend(one_by_one.execute(one_by_one.vote(*id, approver, Vote::Approve)).unwrap());
     }
+    // A bulk approval's signature is in its command, and not repeated in each event.
     for event in &mut expected {
         if let Event::Proposal(ProposalEvent::Approved(approved)) = event {
             approved.evidence = None;
         }
     }
-    assert_eq!(events, expected, "single votes have other events");
+    assert_eq!(events, expected, "individual votes produce different events");
     assert_eq!(ledger.state.accounts, one_by_one.state.accounts);
     counted
 }
 
+/// The reason why a bulk approval skipped this proposal.
 fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
     why_left_out(&ledger.state, proposal, approver, ledger.now).code
 }
 
-/// A log in which two lists approve two transfers and a book transfer.
+/// A log in which two bulk approvals approve two transfers and a book transfer.
 pub(crate) fn approved() -> TestLedger {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000, 2_000]);
@@ -90,6 +98,7 @@ pub(crate) fn approved() -> TestLedger {
     ledger
 }
 
+/// Also checks that a bulk approval stops counting when its approver is removed.
 #[test]
 fn signers_sign_what_lists_have_approved() {
     let mut ledger = approved();
@@ -115,6 +124,8 @@ fn the_approval_message_has_totals_and_every_warning() {
     proposals.extend([transfer_proposal(3), transfer_proposal(4), book_transfer]);
     let text = bulk_approval_message(&ledger.state, &proposals, ANN).unwrap();
     same_text("approve-bulk-mixed.v1.txt", &text);
+    // Apart from its header and the fields below, each line of an individual approval message must
+    // appear in that proposal's section or in the shared preamble.
     let (shared, parts) = text.split_once("\nNumber ").unwrap();
     let is_only_alone = |line: &&str| {
         let names =
@@ -179,6 +190,8 @@ fn approvals_that_cannot_count_stop_no_others() {
     *initiator = ANN;
     ledger.execute(own).unwrap();
     proposals.push(transfer_proposal(5));
+    // After ANN signs the list, proposals 0 to 2 become ineligible for her approval. Proposal 4 is
+    // her own.
     let signed_before = approval(&ledger, &proposals, ANN);
     ledger.approve(proposals[0], &[ANN]);
     ledger.approve(proposals[1], &[BEN, CAT]);
@@ -188,11 +201,12 @@ fn approvals_that_cannot_count_stop_no_others() {
     assert_eq!(left_out_by(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);
     assert_eq!(left_out_by(&ledger, proposals[2], ANN), ErrorCode::AlreadyVoted);
     assert_eq!(left_out_by(&ledger, proposals[4], ANN), ErrorCode::MakerChecker);
-    assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a list counts only once");
+    assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a replay has no effect");
     ledger.wait(3_600);
     assert_eq!(approve(&mut ledger, &proposals, DAN), []);
 }
 
+/// The state drops a closed proposal's details, so the signed message can't be reconstructed.
 #[test]
 fn a_list_with_a_closed_proposal_must_be_signed_again() {
     let mut ledger = exchange();
@@ -226,6 +240,8 @@ fn book_transfers_of_a_list_must_fit_a_velocity_limit_together() {
     assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::Policy);
 }
 
+/// Both would be decided on the same state and repay the same overdraft, so the second is skipped
+/// and must be approved again.
 #[test]
 fn two_book_transfers_of_a_list_do_not_cover_one_overdraft() {
     let mut ledger = exchange();

@@ -1,4 +1,9 @@
-//! Calls of contracts: which functions a policy can admit, who may call them with which values, and their allowances.
+//! Tests of contract calls: which functions a policy can allowlist, who can call them with which
+//! arguments, and their ERC-20 allowances.
+//!
+//! A policy lists each function as a template whose `{placeholders}` are filled in per request. A
+//! call that spends tokens is bracketed by two internal transfers: the *grant* approves exactly its
+//! amount, and the *revocation* resets the allowance to 0.
 
 use crate::{
     commands::*,
@@ -27,17 +32,19 @@ const BURN: &str = "burn(uint256 {amount in usdc})";
 const BLOCK: &str = "block(address {whom}, bool {blocked})";
 const POLICY: ProposalId = ProposalId(Uuid::from_u128(0xc9));
 
-/// The numbers of a swap's three transfers.
+/// The transfer numbers of a swap, its grant and its revocation.
 const CALL: u8 = 1;
 const GRANT: u8 = 2;
 const REVOCATION: u8 = 3;
 
+/// An allowlist entry for the contract at address `at`, with these function templates.
 fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
     let calls = functions.iter().map(|text| text.parse().unwrap()).collect();
     Destination { network: ETH.network(), address: address(at), label: label(name), calls }
 }
 
-/// The client has 1 000 tokens, of which it may pay 600 a day, and is the gas station.
+/// A ledger whose policy allowlists a token contract and a router. The client has 1 000 tokens and
+/// a daily limit of 600, and its ETH account serves as the gas station.
 fn admitting() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     tokens::admit(&mut ledger, "treasury");
@@ -51,17 +58,19 @@ fn admitting() -> TestLedger {
         gas_station.account = ETH_ACCOUNT;
         gas_station.per_day = Amount::new(10_000);
     });
+    // Wait out the new destinations' cooling-off period.
     ledger.wait(3_600);
     ledger
 }
 
-/// Returns a call that takes nothing.
+/// The intent of transfer `n`: a call of `function` at address `at` that spends no assets.
 fn call(n: u8, at: &str, function: &str, values: &[(&str, &str)]) -> Intent {
     let values = values.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     let call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
     Intent { destination: address(at), call, to_contract: true, ..intent(n, ETH_WALLET, 0) }
 }
 
+/// Makes `intent` spend `amount` of the client's USDC.
 fn paying(amount: u128, intent: Intent) -> Intent {
     let account = AccountId::derive(CLIENT, usdc());
     Intent { account, asset: usdc(), amount: Amount::new(amount), ..intent }
@@ -86,6 +95,7 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
 }
 
+/// The grant or revocation that is due next for transfer `call`, as transfer `n`.
 fn next_allowance_transfer(
     ledger: &TestLedger,
     call: u8,
@@ -95,25 +105,30 @@ fn next_allowance_transfer(
         .map_err(|refusal| refusal.code)
 }
 
-/// Requests the next move of the swap's allowance, and returns what it calls.
+/// Requests the swap's next grant or revocation as transfer `n`, and returns the function that it
+/// calls.
 fn request_internal_transfer(ledger: &mut TestLedger, n: u8) -> String {
     let requested = next_allowance_transfer(ledger, CALL, n).unwrap();
     ledger.execute(Command::RequestInternalTransfer(requested.clone())).unwrap();
     requested.intent.call.unwrap().function.to_string()
 }
 
+/// Authorizes transfer `n`'s first attempt, checks that signers would accept it, and records it as
+/// signed.
 fn sign_attempt(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.attempt(n, 1)).unwrap();
     ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
 }
 
+/// A ledger with an approved swap of 400 tokens.
 fn approved_swap() -> TestLedger {
     let mut ledger = admitting();
     approve(&mut ledger, CALL, swap(CALL, 400));
     ledger
 }
 
+/// Like `approved_swap`, with its grant confirmed.
 fn granted() -> TestLedger {
     let mut ledger = approved_swap();
     assert_eq!(
@@ -125,7 +140,8 @@ fn granted() -> TestLedger {
     ledger
 }
 
-/// A log with a whole swap, a call that takes nothing, and both refusals of the allowlist.
+/// A log with a complete swap, a call that spends nothing, and two allowlist refusals: a plain
+/// payment to a contract, and an unlisted function.
 pub(crate) fn called() -> TestLedger {
     let mut ledger = granted();
     sign_attempt(&mut ledger, CALL);
@@ -167,6 +183,7 @@ fn calls_are_booked_like_payments() {
     let ledger = called();
     let funds = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds;
     assert_eq!(funds.total(usdc()).units(), 600);
+    // Four transactions, with a fee of 400 each.
     assert_eq!(funds.total(ETH).units(), 1_800_000 - 4 * 400);
     assert_eq!(
         ledger.state.accounts[&AccountId::derive(CLIENT, usdc())].active().unwrap().total.units(),
@@ -205,6 +222,8 @@ fn a_wrong_function_is_explained() {
     }
 }
 
+/// These functions could move or approve tokens without counting against the policy's limits, or
+/// are otherwise invalid.
 #[test]
 fn a_policy_admits_nothing_that_evades_its_limits() {
     let mut ledger = admitting();
@@ -238,6 +257,7 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
     }
 }
 
+/// Adding a function takes a quorum, and restarts the cooling-off period of that entry only.
 #[test]
 fn an_entry_with_other_functions_is_new() {
     let mut ledger = admitting();
@@ -407,6 +427,8 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
     assert_eq!(next_allowance_transfer(&ledger, 5, 6), Err(ErrorCode::InternalTransfer));
 }
 
+/// Once the grant exists, the contract can take the tokens without the call, so canceling the call
+/// doesn't free the limit.
 #[test]
 fn a_call_that_had_an_allowance_stays_in_the_limits() {
     for (mut ledger, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")]
@@ -440,13 +462,16 @@ fn a_revoked_allowance_is_forgotten_with_its_call() {
     assert!(ledger.state.allowances.is_empty());
 }
 
+/// Otherwise a revocation with a lower nonce would execute first, and the allowance would remain in
+/// force.
 #[test]
 fn a_revocation_cannot_overtake_its_grant() {
     let mut ledger = approved_swap();
     ledger.start_signing(4, ETH_WALLET, 1_000);
     request_internal_transfer(&mut ledger, GRANT);
     sign_attempt(&mut ledger, GRANT);
-    // The confirmation is false, and lets the payment free the nonce before the grant's.
+    // A compromised server falsely confirms the grant, so that failing the earlier payment releases
+    // a nonce below the grant's.
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger.execute(ledger.fail(4)).unwrap();
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::WalletReserved);

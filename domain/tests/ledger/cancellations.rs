@@ -1,7 +1,11 @@
-//! What an account may pay once the server says that a cancellation is final. Signers can't see whether
-//! the payment took effect instead, and would then pay twice. So the account's next payments must
-//! spend the cancellation's output, which exists only if the cancellation took effect. This ends once
-//! they have paid as much as was canceled, or all but a remainder up to the approved max fee.
+//! Tests of the restrictions on an account after the server reports an on-chain cancellation as
+//! final.
+//!
+//! Signers can't see the chain. If the server lied and the original payment confirmed instead, the
+//! refund would let the account be paid twice. The account's next payments must therefore spend the
+//! cancellation's output (or change descended from it), which exists only if the cancellation
+//! really confirmed. The restriction ends once they have paid out the canceled amount, or all but a
+//! remainder within the approved max fee.
 
 use crate::{
     book_transfers,
@@ -24,16 +28,16 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// What a payment returns to the wallet. The exact amount doesn't matter here.
+/// The change of a payment. The exact amount doesn't matter here.
 const CHANGE: u128 = 590_000;
 
-/// A transaction with other money of the wallet, which exists whatever became of the cancellation.
+/// The txid of an unrelated deposit, whose UTXO exists whether or not the cancellation confirmed.
 fn other_deposit() -> String {
     txid(2).to_string()
 }
 
-/// A payment out of a UTXO of 600 000, and its cancellation, which could cost 900 and cost 800. The
-/// rest is in the first output of `transaction_id(1, 2)`.
+/// A ledger in which payment 1, funded by a UTXO of 600 000, was canceled for a fee of 800 (900
+/// authorized). The remainder is in the first output of `transaction_id(1, 2)`.
 fn canceled_payment_of(amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, amount);
@@ -52,14 +56,15 @@ fn spend(ledger: &TestLedger, n: u8, transaction: String) -> Command {
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
-/// Payment `n` of 1 000 spends the first output of `transaction`, and confirms.
+/// Signs and confirms the approved payment `n` of 1 000, spending the first output of
+/// `transaction`.
 fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
     ledger.execute(spend(ledger, n, transaction)).unwrap();
     ledger.execute(sign(n, 1)).unwrap();
     ledger.execute(confirm_attempt(n, 1, None, 500, change(n, 1, CHANGE))).unwrap();
 }
 
-/// They do so until they have paid as much.
+/// Each payment must spend the previous one's change, until the canceled amount has been paid out.
 #[test]
 fn payments_spend_what_a_cancellation_left() {
     let mut ledger = canceled_payment_of(2_500);
@@ -70,14 +75,15 @@ fn payments_spend_what_a_cancellation_left() {
         pay_from(&mut ledger, n, left);
         left = transaction_id(n, 1);
     }
-    // 500 are left to pay. That isn't more than the max fee of 1 000, so any money will do now.
+    // The remaining 500 is within the max fee of 1 000, so any UTXO can be spent now.
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 4, other_deposit());
 }
 
 #[test]
 fn payments_spend_what_took_the_place_of_a_reverted_one() {
-    // How many further payments of 1 000 must spend it: 1 500 or all of 2 500 are left to pay.
+    // Payment 2 is reverted by a reorg, then either fee-bumped or canceled. That leaves 1 500 or
+    // all 2 500 restricted, which takes one or two more payments of 1 000.
     for (is_canceled, payments) in [(false, 1), (true, 2)] {
         let mut ledger = canceled_payment_of(2_500);
         ledger.approve_transfer(2, LTC_WALLET, 1_000);
@@ -110,7 +116,8 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
     }
 }
 
-/// This happens if others spend what it left.
+/// If another account's payment spends the cancellation's output, the restriction moves to that
+/// payment's change.
 #[test]
 fn change_takes_the_place_of_what_a_cancellation_left() {
     let mut ledger = canceled_payment_of(1_000);
@@ -162,12 +169,12 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     ledger.execute(from_there(&ledger)).unwrap();
 }
 
-/// The account that gets it could pay it out of any UTXO.
+/// Otherwise the receiving account could withdraw the refund from any UTXO.
 #[test]
 fn what_a_cancellation_gave_back_cannot_be_booked() {
     let mut ledger = canceled_payment_of(1_000);
     book_transfers::allow(&mut ledger, "board");
-    // The account has 1 799 200.
+    // The account has 1 799 200, of which the refunded 1 000 are restricted.
     book_transfers::refused(
         &mut ledger,
         &book_transfers::sale("trades", 1_798_201),
@@ -179,7 +186,8 @@ fn what_a_cancellation_gave_back_cannot_be_booked() {
     book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 1_797_700));
 }
 
-/// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a lie.
+/// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a
+/// lie. Its hold therefore can't count towards the restricted amount.
 #[test]
 fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     let mut ledger = TestLedger::funded();
@@ -190,7 +198,7 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
-    // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
+    // Of 1 799 200, the second payment locks 501 000, and the refunded 500 000 are restricted.
     book_transfers::refused(
         &mut ledger,
         &book_transfers::sale("trades", 798_201),
@@ -199,6 +207,8 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 798_200));
 }
 
+/// Observers are independent services that attest on-chain facts, so their attestation removes the
+/// need to trust the server.
 #[test]
 fn what_an_attested_cancellation_gave_back_is_unrestricted() {
     let mut ledger = with_observers(TestLedger::funded());

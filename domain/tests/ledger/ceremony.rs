@@ -1,6 +1,8 @@
-//! Ceremonies, in which signers generate a key. A quorum approves who will hold it. The participants then
-//! publish a package in each round, and each signs a confirmation of the result. There is a key only
-//! if all of them confirm the same one.
+//! Tests of key ceremonies (DKG), in which signers generate a key.
+//!
+//! A quorum first approves the participants. Each participant then publishes one package per round
+//! and signs a confirmation of the result. The key becomes active only if all of them confirm the
+//! same result.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -13,12 +15,14 @@ use uuid::Uuid;
 
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x90));
 
+/// Proposes a key ceremony, as `PROPOSAL`.
 fn ask(ledger: &TestLedger, plan: CeremonyPlan) -> Command {
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
     Command::RequestKey { proposal: PROPOSAL, plan, cosigners, initiator: INITIATOR, expires_at }
 }
 
+/// A ledger in which the ceremony for `FROST_KEY` is approved but hasn't started.
 pub(crate) fn approved() -> TestLedger {
     let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
@@ -86,6 +90,7 @@ fn only_participants_publish_one_package_each_in_a_round() {
     let Command::PublishRound { key, mut published } = round_one(FROST_KEY, signer(1)) else {
         unreachable!()
     };
+    // A different package for the same round is equivocation.
     published.package = Bytes(vec![9]);
     ledger.refused(Command::PublishRound { key, published }, ErrorCode::CeremonyDisagreement);
 }
@@ -192,7 +197,8 @@ fn a_key_signs_for_one_wallet_of_its_family() {
     ledger.refused(create(Network::ETHEREUM_DEV, unknown), ErrorCode::KeyState);
 }
 
-/// A key that was made in three rounds, and has shown that it can sign.
+/// A ledger with a threshold ECDSA key that was generated in three rounds and has a proof of
+/// possession. It reuses the ID `FROST_KEY`.
 pub(crate) fn proven() -> TestLedger {
     let mut ledger = TestLedger::initialized();
     let plan = CeremonyPlan { protocol: Protocol::Dkls23Secp256k1, ..frost_plan() };
@@ -211,6 +217,7 @@ pub(crate) fn proven() -> TestLedger {
     ledger
 }
 
+/// Publishes signer `n`'s package for `round`.
 fn publish(n: u8, round: u16) -> Command {
     let package = Bytes(vec![n, u8::try_from(round).unwrap()]);
     let published = RoundPublished { signer: signer(n), epoch: 1, round, package };

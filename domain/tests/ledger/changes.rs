@@ -1,9 +1,11 @@
-//! Changes of a key's shares, and of signers: what a quorum must approve, what stays the same, and
-//! that no payment happens twice because of them.
+//! Tests of key changes (refresh and reshare), and of enrolling, quarantining and retiring signers:
+//! what a quorum must approve, what stays the same, and that none of it allows a double payment.
 //!
-//! A change gives the participants new shares of the same key, under the next epoch. The old shares sign
-//! until every new participant has confirmed its own. A dropped participant may have signed a payment before,
-//! so its abstention is still needed.
+//! A key change gives the participants new shares of the same key, under a new *epoch* number.
+//! *Helpers* are the current participants whose shares are used for it. The old shares keep signing
+//! until every new participant has confirmed its share. A dropped participant may already have
+//! signed a payment, so failing that payment still requires its *abstention* (a promise that it has
+//! not signed and never will).
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
@@ -17,18 +19,19 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Makes new shares for the same participants.
+/// A refresh: new shares for the same participants.
 fn refresh(helpers: [u8; 2]) -> KeyChange {
     let helpers = helpers.map(signer).to_vec();
     KeyChange { key: FROST_KEY, dropped: BTreeSet::new(), joining: None, helpers }
 }
 
-/// Replaces participant `gone` by `new`.
+/// A reshare in which signer `new` takes over the index of signer `gone`.
 fn replace(gone: u8, new: u8, helpers: [u8; 2]) -> KeyChange {
     let joining = Some(Joining { signer: signer(new), index: u16::from(gone) });
     KeyChange { dropped: [signer(gone)].into(), joining, ..refresh(helpers) }
 }
 
+/// A reshare that removes signer `gone` without a replacement.
 fn drop_one(gone: u8, helpers: [u8; 2]) -> KeyChange {
     KeyChange { dropped: [signer(gone)].into(), ..refresh(helpers) }
 }
@@ -37,6 +40,7 @@ fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xb00 + n))
 }
 
+/// Proposes a key change, as proposal `n`.
 fn ask(ledger: &TestLedger, n: u128, change: KeyChange) -> Command {
     let expires_at = ledger.in_an_hour();
     Command::RequestKeyChange { proposal: proposal_id(n), change, initiator: INITIATOR, expires_at }
@@ -47,12 +51,15 @@ fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
 
+/// Publishes a participant's placeholder package for one round of a key change.
 fn published(participant: SignerId, epoch: u32, round: u16) -> Command {
     let package = Bytes(vec![u8::try_from(round).unwrap(); 3]);
     let published = RoundPublished { signer: participant, epoch, round, package };
     Command::PublishRound { key: FROST_KEY, published }
 }
 
+/// A participant's signed confirmation of an epoch. Confirmations agree if they have the same
+/// `package`.
 fn epoch_confirmed(participant: SignerId, epoch: u32, package: u8) -> EpochConfirmed {
     let public_key = Bytes(vec![2; 33]);
     let public_package = Bytes(vec![package; 4]);
@@ -72,11 +79,14 @@ fn confirm_epoch(participant: SignerId, epoch: u32) -> Command {
     Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(participant, epoch, 8) }
 }
 
+/// The security officer quarantines signer `n`.
 pub(crate) fn quarantine(n: u8) -> Command {
     let quarantined = Quarantined { user: OLA, reason: "its machine was stolen".to_owned() };
     Command::QuarantineSigner { signer: signer(n), quarantined }
 }
 
+/// An enrollment for signer `n`. Its witness key is offset by 10 to avoid those of the fixture's
+/// external witnesses.
 fn enrollment(n: u8) -> Enrollment {
     Enrollment {
         id: signer(n),
@@ -96,7 +106,7 @@ fn epoch(ledger: &TestLedger) -> u32 {
     ledger.state.keys[&FROST_KEY].existing().unwrap().epoch
 }
 
-/// Carries out a change, from the proposal to the last confirmation.
+/// Runs a key change as proposal `n`, from the request to the last confirmation.
 fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
     ledger.execute(ask(ledger, n, change)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
@@ -111,7 +121,7 @@ fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
     }
 }
 
-/// A log with every event of such changes.
+/// A log with every event of key changes and signer changes.
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     ledger
@@ -147,8 +157,8 @@ fn a_key_stays_the_same_when_its_shares_change_hands() {
     assert_eq!((&after.public_key, after.wallet), (&before.public_key, before.wallet));
     assert_eq!(after.plan.threshold, before.plan.threshold);
     assert_eq!((after.epoch, participants(&ledger)), (4, vec![signer(2), signer(4)]));
-    assert_eq!(after.index_of(signer(4)), Some(3), "it has the number of who went");
-    // The next one gets the free number.
+    assert_eq!(after.index_of(signer(4)), Some(3), "it inherits the replaced signer's index");
+    // The next signer to join gets the vacant index.
     let joining = Some(Joining { signer: signer(1), index: 1 });
     carry_out(&mut ledger, 4, KeyChange { joining, ..refresh([2, 4]) });
     assert_eq!(participants(&ledger), vec![signer(1), signer(2), signer(4)]);
@@ -186,7 +196,7 @@ fn a_change_that_would_break_the_key_is_refused() {
 fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ask(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
-    // Nobody can begin before the quorum has approved.
+    // The protocol can't start before the quorum has approved.
     ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 2), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -208,11 +218,11 @@ fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     ledger.authorized(1, 1).unwrap();
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
     assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
-    // The attempt names a signer that doesn't hold the key any more.
+    // The attempt names signer 3, which is no longer a participant.
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::AttemptState);
 }
 
-/// Its number isn't used.
+/// The epoch numbers of failed tries (2 and 3) are never reused.
 #[test]
 fn a_failed_change_leaves_the_key_as_it_was() {
     let mut ledger = TestLedger::with_officers();
@@ -261,7 +271,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     carry_out(&mut ledger, 1, replace(3, 4, [1, 2]));
     assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
-    // The attempt named 1 and 3. If they signed, it doesn't matter who holds the key afterwards.
+    // The attempt named 1 and 3. They may have signed, regardless of who holds the key now.
     for others in [&[2, 4][..], &[1, 2], &[1, 4], &[1, 2, 4]] {
         assert_eq!(may_fail(&ledger, others).unwrap_err().code, ErrorCode::TransferAbstentions);
     }
@@ -274,7 +284,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     ledger.refused(gone, ErrorCode::AttemptState);
     attempt.signers = vec![signer(1), signer(4)];
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
-    assert!(may_fail(&ledger, &[1, 3]).is_err(), "4 was asked too");
+    assert!(may_fail(&ledger, &[1, 3]).is_err(), "the second attempt named 4");
     may_fail(&ledger, &[1, 3, 4]).unwrap();
 }
 
@@ -302,7 +312,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     let made = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.refused(made, ErrorCode::SignerQuarantined);
     ledger.refused(ask(&ledger, 1, refresh([1, 2])), ErrorCode::SignerQuarantined);
-    // The others can continue without the quarantined one.
+    // The other participants can reshare without the quarantined one.
     ledger.execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(quarantine(2)).unwrap();
@@ -310,7 +320,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     ledger.refused(confirm_epoch(signer(2), 2), ErrorCode::SignerQuarantined);
 }
 
-/// A stolen share counts as a stolen key if the policy says so.
+/// With `OnCompromise::Rotate`, a stolen share is treated as a stolen key, so resharing is refused.
 #[test]
 fn the_policy_can_require_a_rotation_if_a_participant_is_quarantined() {
     for (response, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
@@ -322,7 +332,7 @@ fn the_policy_can_require_a_rotation_if_a_participant_is_quarantined() {
         let initial_approvers = [ANN, BEN, CAT, DAN];
         ledger.execute(Command::Initialize(initialized(governance, &initial_approvers))).unwrap();
         let ledger = ledger.create_wallets();
-        // Without a quarantine, shares change hands as usual.
+        // Without a quarantine, resharing works as usual.
         ledger.clone().execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
         // A retry is checked like a request, even if the quorum approved before the quarantine.
         let mut approved = ledger.clone();
@@ -365,14 +375,14 @@ fn a_quorum_enrolls_and_retires_signers_which_are_witnesses_too() {
     let retire = |n| Subject::Signers(SignerChange::Retire { signer: signer(n) });
     ledger.refused(propose(&ledger, 1, enroll(1)), ErrorCode::SignerState);
     ledger.refused(propose(&ledger, 1, retire(9)), ErrorCode::SignerState);
-    // It holds a key.
+    // Signer 3 still holds a share.
     ledger.refused(propose(&ledger, 1, retire(3)), ErrorCode::SignerState);
     let mut same_identity = enrollment(5);
     same_identity.link = enrollment(6).link;
     same_identity.identity_key = public(&key_of(signer(2).0));
     let same_identity = Subject::Signers(SignerChange::Enroll(same_identity));
     ledger.refused(propose(&ledger, 1, same_identity), ErrorCode::GovernanceInvalid);
-    // An outside witness has this key, which would count as two witnesses.
+    // An external witness already has this key, so one party would count as two witnesses.
     let same_witness = Enrollment { link: link(&witness_key_of(5)), ..enrollment(5) };
     let same_witness = Subject::Signers(SignerChange::Enroll(same_witness));
     ledger.refused(propose(&ledger, 1, same_witness), ErrorCode::GovernanceInvalid);
@@ -384,11 +394,12 @@ fn a_quorum_enrolls_and_retires_signers_which_are_witnesses_too() {
     ledger.execute(propose(&ledger, 3, retire(3))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before);
-    // An id is never enrolled again.
+    // A retired signer's ID can't be enrolled again.
     ledger.refused(propose(&ledger, 4, enroll(3)), ErrorCode::SignerState);
 }
 
-/// Every signer keeps what is published, and looks for the shares of every try.
+/// Bounds the work that a compromised server can cause: every signer stores all published packages,
+/// and looks for the shares of every try.
 #[test]
 fn a_change_has_limited_rounds_and_tries() {
     let mut ledger = TestLedger::with_officers();
@@ -419,7 +430,8 @@ fn a_change_has_limited_rounds_and_tries() {
     assert_eq!(change(&ledger).epoch, epoch + 100);
 }
 
-/// The change is one of a key's shares.
+/// A completed key change can't be failed or confirmed again, and a quarantine requires a security
+/// officer.
 #[test]
 fn a_compromised_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut ledger = everything();

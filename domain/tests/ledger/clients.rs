@@ -1,6 +1,8 @@
-//! Which clients can be paid out, and who decides it. The policy has classes of clients, here `basic` and
-//! above it `professional`. A lower class never allows more. So one officer can lower a client's
-//! class, and it takes a quorum to raise it.
+//! Tests of client status: which clients can withdraw, and who decides that.
+//!
+//! The policy ranks clients in *classes*, here `basic` and above it `professional`. A lower class
+//! never allows more than a higher one, so a single compliance officer can lower a client's class,
+//! while raising it takes a quorum. An active client also has a date by which it must be reviewed.
 
 use crate::{
     commands::seen,
@@ -31,7 +33,8 @@ use uuid::Uuid;
 
 const DAY_S: u64 = 86_400;
 
-/// An institution with two classes of clients, none of whom is active.
+/// A ledger with two client classes and no active client. The compliance server may admit clients
+/// for up to a day.
 fn book_with_client_classes() -> TestLedger {
     let mut ledger = book_with_compliance_server();
     let mut policy = standing_policy(&ledger);
@@ -55,11 +58,13 @@ fn active(class: &str, review_by: Timestamp) -> ClientStatus {
     ClientStatus::Active { class: label(class), review_by }
 }
 
+/// Sets `CLIENT`'s status on the authority of a single compliance officer.
 fn by_officer(status: ClientStatus) -> Command {
     let author = ClientStatusAuthor::Officer(COM);
     Command::SetClientStatus(ClientStatusSet { client: CLIENT, status, record: None, author })
 }
 
+/// Sets `CLIENT`'s status with the compliance server's signature.
 fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
     let author = |signature| {
         ClientStatusAuthor::Server(ServiceAccountSignature {
@@ -74,19 +79,20 @@ fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
     Command::SetClientStatus(ClientStatusSet { author: author(signature), ..set })
 }
 
+/// Proposes this status for `CLIENT`, as proposal `n`.
 fn ask(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
     let subject =
         SetClientStatus { clients: [CLIENT].into(), status, record: Digest([7; 32]) }.into();
     ledger.execute(ask_by_compliance(ledger, n, subject)).unwrap();
 }
 
-/// Two officers give the client this status.
+/// Sets `CLIENT`'s status through proposal `n`, approved by the compliance quorum.
 fn set(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
     ask(ledger, n, status);
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-/// A log in which two officers have admitted a client.
+/// A log in which the compliance quorum has admitted the client as `professional`.
 pub(crate) fn admitted() -> TestLedger {
     let mut ledger = book_with_client_classes();
     let review_by = ledger.now.plus_seconds(100 * DAY_S);
@@ -152,10 +158,11 @@ fn after_the_review_date_no_transfer_can_be_requested() {
     ledger.wait(60);
     assert_eq!(ledger.state.clients.reviews_by(ledger.now), 1);
     ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ReviewOverdue);
-    assert_eq!(ledger.authorized(1, 1), Ok(()), "what was requested before goes on");
+    assert_eq!(ledger.authorized(1, 1), Ok(()), "earlier requests can still be signed");
 }
 
-/// So the compliance server doesn't look at all of them at once for data that it must erase.
+/// The compliance server pages through closed clients to find data to erase, instead of scanning
+/// all of them at once.
 #[test]
 fn clients_who_left_are_read_one_after_the_other() {
     let mut clients = Clients::default();
@@ -199,7 +206,7 @@ fn compliance_only_gives_new_clients_the_lowest_class() {
     }
     let admit = by_server(&ledger, active("basic", review_by));
     let count = ledger.execute(admit.clone()).unwrap().len();
-    assert_eq!((count, ledger.execute(admit)), (1, Ok(Vec::new())), "it is repeated");
+    assert_eq!((count, ledger.execute(admit)), (1, Ok(Vec::new())), "a replay has no effect");
     ledger.wait(60);
     ledger.refused(by_server(&ledger, active("basic", too_late)), ErrorCode::ClientStatus);
 }
@@ -226,7 +233,8 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     assert!(is_refused(&ledger, 2));
 }
 
-/// One officer, or a compromised server, can lower a client's class.
+/// A single officer, or a compromised server, can lower a client's class, so doing that must never
+/// relax the policy.
 #[test]
 fn a_lower_class_of_clients_never_allows_more() {
     let mut ledger = book_with_client_classes();
@@ -258,7 +266,7 @@ fn a_lower_class_of_clients_never_allows_more() {
     }
 }
 
-/// The compliance server admits clients, and users may ask for an address before.
+/// A client can get a deposit address before the compliance server has admitted it.
 #[test]
 fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut ledger = book_with_client_classes();
@@ -275,7 +283,8 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     assert!(checks.contains_key(&ScreeningCheck::TravelRule));
 }
 
-/// Vendors add levels.
+/// Screening vendors add risk levels over time, so an unknown level or service goes to manual
+/// review.
 #[test]
 fn users_review_a_response_that_the_policy_does_not_name() {
     let mut rules = standing_policy(&book_with_client_classes()).compliance.unwrap();

@@ -1,10 +1,11 @@
-//! Payments of a multisig wallet: which partial signatures are recorded, and when a payment can
-//! still be completed. `chains` checks the signatures.
+//! Tests of payments from a multisig wallet: which partial signatures are recorded, and when a
+//! payment can still be completed. The signatures themselves are verified in `chains`.
 //!
-//! Some cosigners are our signers, and others are outside devices. A cosigner's place is the number of
-//! its key in the descriptor. Outside cosigners abstain from nothing, and others can complete an
-//! earlier attempt with their own software. So a node can have a transaction that the log doesn't
-//! call signed.
+//! Some cosigners are our signers, and others are external devices. A cosigner's *place* is the
+//! 1-based position of its key in the descriptor. External cosigners never *abstain* (promise not
+//! to sign), and third-party software can complete an earlier attempt. A node can therefore have a
+//! transaction that the log hasn't recorded as signed; the server records such an attempt as
+//! *found*.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -22,26 +23,27 @@ use uuid::Uuid;
 const MULTISIG: KeyId = KeyId(Uuid::from_u128(0xe0));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0xe1));
 
-/// A key that needs 2 signatures.
+/// The plan for a multisig key with a threshold of 2.
 pub(crate) fn multisig_plan(key: KeyId, signers: &[SignerId]) -> CeremonyPlan {
     let protocol = Protocol::MultisigP2wsh;
     let participants = signers.to_vec();
     CeremonyPlan { key, protocol, threshold: 2, participants }
 }
 
+/// Proposes the key `MULTISIG` with these signers and this many external cosigners.
 fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
     TestLedger::initialized().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
 }
 
-/// A key that needs 2 signatures, of these signers and of outside cosigners. It has proven nothing
-/// yet.
+/// A ledger with a multisig key of these signers and `cosigners` external ones, before any proof of
+/// possession.
 fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let mut ledger = TestLedger::initialized();
     ledger.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
     ledger
 }
 
-/// The key's wallet, with money.
+/// A ledger with a proven multisig key, whose wallet holds two deposits of 600 000.
 fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let mut ledger = made(signers, cosigners);
     ledger.prove_multisig(MULTISIG);
@@ -60,6 +62,8 @@ fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
     ledger
 }
 
+/// Authorizes an attempt of transfer 1. The unsigned transaction is the same for every `attempt`
+/// number.
 fn attempt(ledger: &TestLedger, attempt: u32, signers: &[SignerId]) -> Command {
     let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(1, attempt) else {
         unreachable!()
@@ -71,6 +75,7 @@ fn attempt(ledger: &TestLedger, attempt: u32, signers: &[SignerId]) -> Command {
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
+/// A ledger in which the first attempt of transfer 1 is waiting for signatures.
 fn signing(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let mut ledger = wallet_of(signers, cosigners);
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
@@ -78,14 +83,17 @@ fn signing(signers: &[SignerId], cosigners: u8) -> TestLedger {
     ledger
 }
 
+/// A placeholder partial signature by the cosigner at `place`.
 fn part(attempt: u32, place: u16) -> PartiallySigned {
     PartiallySigned { attempt, place, signatures: vec![Bytes(vec![5; 64])] }
 }
 
+/// Records that partial signature for transfer 1.
 fn partial(attempt: u32, place: u16) -> Command {
     Command::RecordPartial { transfer: transfer(1), partial: part(attempt, place) }
 }
 
+/// The places of the cosigners that have signed the current attempt.
 fn places(ledger: &TestLedger) -> Vec<u16> {
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     attempts.partials.keys().copied().collect()
@@ -98,16 +106,18 @@ fn partly_signed() -> TestLedger {
     ledger
 }
 
-/// An attempt that others have completed.
+/// An attempt that was completed outside Strongroom.
 fn completed_by_others(attempt: u32) -> AttemptFound {
     AttemptFound { attempt, raw: Bytes(vec![3; 8]), transaction: txid(0x90) }
 }
 
+/// Records that a node has the completed transaction of `attempt`.
 fn find(attempt: u32) -> Command {
     Command::RecordFound { transfer: transfer(1), attempt: completed_by_others(attempt) }
 }
 
-/// A payment with a second transaction, although one cosigner has signed the first.
+/// A payment whose first attempt has one partial signature, and whose second has a different
+/// transaction.
 fn superseded() -> TestLedger {
     let mut ledger = partly_signed();
     let Command::AuthorizeAttempt { transfer, attempt, spends } =
@@ -120,7 +130,8 @@ fn superseded() -> TestLedger {
     ledger
 }
 
-/// For the golden files: the network has the first transaction.
+/// A log in which the superseded first attempt was found on the network. Also used for the golden
+/// files.
 pub(crate) fn sent_besides() -> TestLedger {
     let mut ledger = superseded();
     ledger.execute(find(1)).unwrap();
@@ -132,8 +143,8 @@ fn an_earlier_attempt_that_others_completed_can_confirm() {
     let mut ledger = sent_besides();
     let transfer_state = &ledger.state.transfers[&transfer(1)];
     assert!(matches!(transfer_state, Transfer::Signing(_)), "the second is still being signed");
-    assert_eq!(ledger.execute(find(1)), Ok(vec![]), "the saga repeats its steps");
-    // The second can be signed meanwhile, and a node can have it.
+    assert_eq!(ledger.execute(find(1)), Ok(vec![]), "the command is idempotent");
+    // Meanwhile, the second attempt can still be signed and broadcast.
     ledger.execute(signed(1, 2)).unwrap();
     ledger.execute(broadcast(1, 2)).unwrap();
     let Command::ConfirmTransfer { transfer: id, confirmed, change } = confirm(1, 1, 1_000, None)
@@ -152,17 +163,18 @@ fn others_can_complete_an_attempt_after_the_next_one_was_signed() {
     ledger.execute(broadcast(1, 2)).unwrap();
     ledger.execute(find(1)).unwrap();
     assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Broadcast(_)));
-    // Replacements must cost more than both now.
+    // There is no third attempt to find.
     ledger.refused(find(3), ErrorCode::AttemptState);
 }
 
-/// Signatures are part of a transaction's id on some networks, such as Bitcoin Cash.
+/// On some networks, such as Bitcoin Cash, the txid depends on the signatures, so the network's
+/// version replaces ours.
 #[test]
 fn an_attempt_takes_the_signatures_that_the_network_has() {
     let mut ledger = superseded();
     ledger.execute(signed(1, 2)).unwrap();
     ledger.execute(find(2)).unwrap();
-    assert_eq!(ledger.execute(find(2)), Ok(vec![]), "the saga repeats its steps");
+    assert_eq!(ledger.execute(find(2)), Ok(vec![]), "the command is idempotent");
     ledger.execute(broadcast(1, 2)).unwrap();
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     let current = attempts.signed.as_ref().unwrap();
@@ -175,7 +187,7 @@ fn only_an_earlier_unsigned_attempt_can_be_found() {
     for attempt in [0, 2, 3] {
         ledger.refused(find(attempt), ErrorCode::AttemptState);
     }
-    // The same transaction under another number is the current one.
+    // Attempt 2 repeats the transaction of attempt 1, so that transaction isn't an earlier one.
     let mut again = partly_signed();
     again.execute(attempt(&again, 2, &[signer(2)])).unwrap();
     again.refused(find(1), ErrorCode::AttemptState);
@@ -193,12 +205,12 @@ fn each_cosigner_signs_once_before_the_transaction_is_complete() {
     other.signatures = vec![Bytes(vec![6; 64])];
     for again in [part(1, 3), other] {
         let record = Command::RecordPartial { transfer: transfer(1), partial: again };
-        assert_eq!(ledger.execute(record), Ok(vec![]), "the first word of a place counts");
+        assert_eq!(ledger.execute(record), Ok(vec![]), "only the first signature counts");
     }
     ledger.execute(partial(1, 1)).unwrap();
     assert_eq!(places(&ledger), [1, 3]);
     ledger.execute(signed(1, 1)).unwrap();
-    assert_eq!(ledger.execute(partial(1, 2)), Ok(vec![]), "a late cosigner is no news");
+    assert_eq!(ledger.execute(partial(1, 2)), Ok(vec![]), "a late signature is ignored");
     assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Signed(_)));
 }
 
@@ -222,7 +234,7 @@ fn a_partial_signature_after_a_reorg_changes_nothing() {
     assert_eq!(ledger.execute(partial(2, 3)), Ok(vec![]));
 }
 
-/// The cosigner's place must exist.
+/// Also refuses malformed signatures, a wallet that isn't multisig, and an unknown transfer.
 #[test]
 fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
@@ -243,7 +255,7 @@ fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
     );
 }
 
-/// Together they can complete it.
+/// The named signers and the external cosigners together must be able to reach the threshold.
 #[test]
 fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
@@ -266,7 +278,7 @@ fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     ledger.execute(attempt(&ledger, 1, &[])).unwrap();
 }
 
-/// They carry over to the next attempt if it has the same transaction.
+/// Partial signatures carry over to the next attempt only if it has the same transaction.
 #[test]
 fn partial_signatures_count_for_a_repeated_transaction() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
@@ -284,7 +296,7 @@ fn partial_signatures_count_for_a_repeated_transaction() {
     assert!(places(&ledger).is_empty(), "another transaction");
 }
 
-/// It can be canceled.
+/// External cosigners can't abstain, so the transfer must be canceled on chain instead.
 #[test]
 fn a_transfer_with_outside_cosigners_never_fails() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
@@ -296,7 +308,7 @@ fn a_transfer_with_outside_cosigners_never_fails() {
     };
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     ledger.execute(Command::AuthorizeReturn { transfer: id, returned }).unwrap();
-    assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "this cancellation needs no approval");
     let mut ledger = signing(&[signer(1)], 2);
     ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
     let cancel_on_chain = CancelOnChain { transfer: transfer(1), excluded_by: None }.into();
@@ -317,8 +329,8 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     let mut unproven = TestLedger::initialized();
     unproven.execute(request_multisig(&[signer(1), signer(2)], 1)).unwrap();
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
-    assert!(unproven.execute(prove(fresh())).is_err(), "the key is not made yet");
-    assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "the first word of a place counts");
+    assert!(unproven.execute(prove(fresh())).is_err(), "the key doesn't exist yet");
+    assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "only the first proof counts");
     let mut half = made(&[signer(1), signer(2)], 1);
     for wrong in [
         CosignerProven { place: 0, ..fresh() },
@@ -340,6 +352,7 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
 
 #[test]
 fn a_multisig_key_needs_a_spare_cosigner_and_one_of_our_signers() {
+    // No signer of ours, no spare cosigner (twice), a threshold of 1, and too many cosigners.
     for (signers, cosigners, threshold) in [(0, 3, 2), (1, 1, 2), (3, 0, 3), (3, 0, 1), (4, 7, 2)] {
         let signers: Vec<_> = (1..=signers).map(signer).collect();
         let mut ledger = TestLedger::initialized();

@@ -1,4 +1,8 @@
-//! Accounts, addresses and deposits, and what a reorg does to them.
+//! Tests accounts, address derivation and the deposit lifecycle (seen, credited, finalized),
+//! including how a reorg reverts a deposit at each stage.
+//!
+//! A deposit's ID is derived from its `place`, its location on chain (a txid, plus the output index
+//! on UTXO networks). `seen(wallet, n, amount)` builds deposit `n`, in block `n`.
 
 use crate::{
     commands::*, institution::name_requested, ledger::*, names::*, policy::enact,
@@ -21,6 +25,7 @@ fn active_account(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
     ledger.state.accounts[&account].active().unwrap()
 }
 
+/// Returns the total, locked and overdraft amounts of the client's LTC account.
 fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
     let active_account = active_account(ledger, LTC_ACCOUNT);
     (
@@ -53,7 +58,7 @@ fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
     ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), ErrorCode::ReasonMissing);
     let unknown = AccountId(Uuid::from_u128(0x2f));
     ledger.refused(name_requested(AUDITOR, unknown, "case 7"), ErrorCode::AccountState);
-    // Each request is an entry, also a repeated one.
+    // Every request is logged, including a repeated one.
     for _ in 0..2 {
         let events = ledger.execute(name_requested(AUDITOR, LTC_ACCOUNT, "case 7")).unwrap();
         assert_eq!(events.len(), 1);
@@ -63,6 +68,7 @@ fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
 #[test]
 fn addresses_are_derived_in_order_and_belong_to_an_account() {
     let mut ledger = TestLedger::with_wallets();
+    // Index 0 is already derived. Reusing an index, skipping one and reusing an address all fail.
     let code = ErrorCode::AddressState;
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), code);
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), code);
@@ -73,6 +79,7 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
     else {
         unreachable!()
     };
+    // A deposit address must belong to an existing account on the wallet's network.
     derived.account = None;
     ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, code);
     derived.account = Some(ETH_ACCOUNT);
@@ -84,6 +91,7 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
     ledger.refused(Command::DeriveAddress { wallet, derived }, ErrorCode::AccountState);
 }
 
+/// Deriving the same address again is idempotent, but a second address is refused.
 #[test]
 fn a_key_that_cannot_derive_has_one_address() {
     let mut ledger = TestLedger::with_wallets();
@@ -139,7 +147,7 @@ fn a_deposit_reverted_before_it_is_confirmed_changes_no_balance() {
     assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
 
-/// It can come again.
+/// The deposit is credited again if its transaction confirms again after the reorg.
 #[test]
 fn a_confirmed_deposit_that_is_reverted_is_taken_back() {
     let mut ledger = TestLedger::with_wallets();
@@ -151,14 +159,14 @@ fn a_confirmed_deposit_that_is_reverted_is_taken_back() {
     assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
 
-/// The next deposit covers it.
+/// The overdraft blocks further withdrawals until the next deposit repays it.
 #[test]
 fn a_spent_deposit_that_is_reverted_leaves_an_overdraft() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    // Only 5 000 less the hold of 4 000 could be taken back.
+    // The withdrawal holds 4 000 (amount plus max fee), so only 1 000 can be debited.
     assert_eq!(totals(&ledger), (4_000, 4_000, 4_000));
     ledger.refused(ledger.request(2, LTC_WALLET, 1), ErrorCode::AccountOverdraft);
     ledger.deposit(LTC_WALLET, 2, 4_500);
@@ -180,6 +188,8 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
     assert!(coins.free.is_empty() && coins.reserved.is_empty());
 }
 
+/// On an account-based network, a reverted deposit that was already spent (3 000 plus a fee of 400)
+/// is tracked as `missing` until the deposit confirms again.
 #[test]
 fn a_lost_balance_is_missing_until_it_returns() {
     let mut ledger = TestLedger::with_wallets();
@@ -201,6 +211,8 @@ fn a_lost_balance_is_missing_until_it_returns() {
     assert_eq!(balance(&ledger), (1_600, 0, 1));
 }
 
+/// Finalization has no command: the confirmations reported for a later deposit imply the depth of
+/// earlier ones. A finalized deposit can't be reverted.
 #[test]
 fn a_deposit_is_finalized_once_a_later_one_shows_how_deep_it_is() {
     let mut ledger = TestLedger::with_wallets();
@@ -217,8 +229,11 @@ fn a_deposit_is_finalized_once_a_later_one_shows_how_deep_it_is() {
     ledger.execute(Command::RevertDeposit { deposit: later.0 }).unwrap();
 }
 
-/// A UTXO with 7 of the native coins and 250 of a token, neither of which is credited. Returns the deposit
-/// of the token, and that of the coins. Only the sender of the coins is known.
+/// Builds a ledger with one Cardano UTXO that holds 7 of the native asset and 250 of a token, both
+/// seen but not credited. `change` adjusts the policy.
+///
+/// Returns the token's deposit ID, then the native asset's. Only the native deposit has known
+/// source addresses.
 fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId; 2]) {
     let network = Network::CARDANO;
     let usdx = "cardano/usdx".parse().unwrap();
@@ -245,7 +260,8 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     let account = Some(account);
     let derived = AddressDerived { address: ltc_address(), path, account };
     let created = Created { network, key: TOKEN_KEY, tier: Tier::Hot };
-    // No key in these tests signs for this network, so no command creates the wallet.
+    // No key in this fixture signs for Cardano, so apply the events directly instead of using
+    // commands.
     for (stream, event) in [
         (Stream::Wallet(wallet), WalletEvent::from(created).into()),
         (Stream::Wallet(wallet), WalletEvent::from(derived).into()),
@@ -257,7 +273,8 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     (ledger, deposits)
 }
 
-/// The token may have been credited before, from a block that is long over.
+/// The token may have been credited earlier, from a block that is already deep in the chain. The
+/// wallet still receives it together with the UTXO.
 #[test]
 fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     let (TestLedger { mut state, now, .. }, [token, deposit]) = utxo_with_token(|_| ());
@@ -273,7 +290,8 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     assert_eq!(assets.map(|asset| funds.free(asset)), [Amount::new(7), Amount::new(250)]);
 }
 
-/// Whoever can spend the coins can spend the token too.
+/// Both are in one UTXO, so making the native asset spendable would also make the unscreened token
+/// spendable.
 #[test]
 fn the_native_asset_waits_until_the_token_beside_it_is_cleared() {
     let (TestLedger { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
@@ -291,13 +309,14 @@ fn the_native_asset_waits_until_the_token_beside_it_is_cleared() {
         |state: &State| screening_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
     assert!(
         matches!(clearing(&state), ScreeningStatus::Waits(_)),
-        "nobody knows who sent the token"
+        "the token's source addresses are unknown"
     );
     let credited = DepositEvent::from(Credited { confirmations: 1 }).into();
     state.apply(Stream::Deposit(token), &credited, now).unwrap();
     assert_eq!(clearing(&state), ScreeningStatus::Clear);
 }
 
+/// Reporting the same connection status twice records nothing.
 #[test]
 fn only_signers_of_the_governance_config_can_be_reached_or_lost() {
     let mut ledger = TestLedger::initialized();

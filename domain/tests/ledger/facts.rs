@@ -1,4 +1,8 @@
-//! Prices and discrepancies: who can record them, and what a hostile server can't invent.
+//! Tests price quotes and reconciliation discrepancies: who may record them, and what a compromised
+//! server can't fabricate.
+//!
+//! A discrepancy is a difference between a wallet's balance on chain and in the log. It is either
+//! resolved with an explanation or, if it is a surplus, credited to an account by a quorum.
 
 use crate::{
     commands::seen,
@@ -17,6 +21,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// Builds the command by which `user` resolves discrepancy `n` with an explanation.
 fn resolved(n: u128, user: UserId) -> Command {
     let reason = "a stray payment".to_owned();
     let discrepancy = DiscrepancyId(Uuid::from_u128(n));
@@ -35,6 +40,7 @@ fn a_price_is_signed_by_the_policys_source() {
     ledger.refused(Command::QuotePrice(other), ErrorCode::PriceInvalid);
     let tomorrow = quoted(ledger.now.plus_seconds(86_400), 9_200);
     ledger.refused(Command::QuotePrice(tomorrow), ErrorCode::PriceInvalid);
+    // Repeating the current quote records nothing.
     assert_eq!(ledger.execute(Command::QuotePrice(quoted(ledger.now, 9_100))).unwrap(), []);
 }
 
@@ -52,6 +58,7 @@ fn a_discrepancy_is_explained_by_its_owner_or_an_officer() {
     ledger.refused(Command::FindDiscrepancy(stranger), ErrorCode::RoleMissing);
     let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(1, 15) };
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
+    // The same discrepancy under another ID is not recorded twice.
     assert_eq!(ledger.execute(Command::FindDiscrepancy(balance_discrepancy(2, 15))).unwrap(), []);
     ledger.refused(resolved(1, INITIATOR), ErrorCode::RoleMissing);
     ledger.execute(resolved(1, OLA)).unwrap();
@@ -70,7 +77,7 @@ fn a_discrepancy_has_the_date_of_its_entry() {
     assert_eq!(ledger.state.reconciliation.get(discrepancy).unwrap().at, ledger.now);
 }
 
-/// What the client on Ethereum is owed.
+/// Returns the total balance of the client's ETH account.
 fn claimed(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&ETH_ACCOUNT].active().unwrap().total.units()
 }
@@ -93,14 +100,16 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     assert_eq!(claimed(&ledger), before);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(claimed(&ledger), before + 4_000);
-    // It is closed, so nobody is credited twice. The next comparison finds the rest.
+    // Crediting closes the discrepancy, so the competing proposal can't credit it again. The next
+    // reconciliation reports the remainder.
     ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::DiscrepancyState);
     let rest = surplus(&ledger, 2, 1_000);
     assert_eq!(ledger.execute(Command::FindDiscrepancy(rest)).unwrap().len(), 1);
 }
 
-/// A server that has lost its place reads old blocks again, now also for tokens that were admitted
-/// since.
+/// A server that has lost its scan position rescans old blocks, now including tokens admitted
+/// since, and can find a deposit that a surplus already covers. That deposit is refused while the
+/// discrepancy is open and after it is credited, but accepted if it was resolved without a credit.
 #[test]
 fn a_deposit_within_a_discrepancy_is_not_credited_again() {
     let mut ledger = TestLedger::with_officers();
@@ -117,9 +126,12 @@ fn a_deposit_within_a_discrepancy_is_not_credited_again() {
     ledger.execute(propose(&ledger, 1, CreditDiscrepancy { discrepancy, amount }.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.refused(see, ErrorCode::DiscrepancyState);
+    // A deposit in a later block is unaffected.
     ledger.deposit(ETH_WALLET, 10, 1);
 }
 
+/// A credited surplus is recorded as a deposit. The server can revert that deposit, but can't
+/// report it again on its own.
 #[test]
 fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     let mut ledger = stopped_and_released();
@@ -133,7 +145,8 @@ fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
 }
 
-/// A wallet with many addresses has many clients, and each UTXO is spent by its id.
+/// A UTXO wallet has many addresses and clients, and spends each UTXO by its outpoint. A surplus in
+/// its total identifies neither a client nor an outpoint.
 #[test]
 fn a_discrepancy_in_utxos_is_credited_to_nobody() {
     let mut ledger = TestLedger::with_officers();

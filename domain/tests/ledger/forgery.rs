@@ -1,5 +1,9 @@
-//! A hostile server has a whole log, and writes it again with something changed. It can link its
-//! entries as it likes, but it has nobody's key. No reader accepts the result.
+//! Tests that a verifier (a signer or an auditor) rejects a log that a compromised server has
+//! rewritten.
+//!
+//! The attacker has the whole log and can recompute its hash chain, but holds no user's or signer's
+//! key. The tests take a valid history and systematically alter, omit, replay or reorder its
+//! contents.
 
 use crate::{book_transfers, commands::*, ledger::*, names::*};
 use serde_json::Value;
@@ -12,7 +16,8 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// A log with a changed policy and a book transfer, with confirmed and failed transfers, and with one under way.
+/// Returns a valid log with a policy change, a book transfer, a rollback, and confirmed, failed and
+/// stuck transfers. It ends with an authorized attempt of transfer 5.
 fn history() -> &'static [RecordedEntry] {
     static HISTORY: OnceLock<Vec<RecordedEntry>> = OnceLock::new();
     HISTORY.get_or_init(|| {
@@ -38,7 +43,8 @@ fn history() -> &'static [RecordedEntry] {
     })
 }
 
-/// Links the entries after these, and reads them as a signer does.
+/// Rechains `entries` onto the head of `before`, as the attacker would, and verifies them as a
+/// signer does.
 fn read_on<'a>(
     before: &VerifiedState,
     entries: impl IntoIterator<Item = &'a RecordedEntry>,
@@ -50,7 +56,11 @@ fn read_on<'a>(
     Ok(audited)
 }
 
-/// Returns every way to change one value to another of its kind, or to leave one out.
+/// Returns copies of `value` with one mutation each, paired with its JSON path (prefixed by
+/// `path`).
+///
+/// A mutation changes one string, number or boolean without changing its type, or drops an array's
+/// last element.
 pub(crate) fn changes(value: &Value, path: &str) -> Vec<(String, Value)> {
     let within = |key: &str, inner: &Value, put: &dyn Fn(Value) -> Value| {
         changes(inner, &format!("{path}/{key}"))
@@ -101,14 +111,16 @@ pub(crate) fn changes(value: &Value, path: &str) -> Vec<(String, Value)> {
     }
 }
 
-/// Returns the command with other values, each with its place.
+/// Returns each mutation of `command` that still deserializes, with the path of the mutated field.
 fn altered(command: &Command) -> impl Iterator<Item = (String, Command)> {
     let changes = changes(&serde_json::to_value(command).unwrap(), "").into_iter();
     changes.filter_map(|(path, value)| Some((path, serde_json::from_str(&value.to_string()).ok()?)))
 }
 
-/// Writes a log again with another value in one of these commands, and the events that follow from it.
-/// Then a signature in this entry or a later one must be wrong.
+/// Asserts that no field of the commands selected by `is_chosen` can be altered undetected.
+///
+/// Each mutated command is paired with the events that `decide` produces for it, so the entry is
+/// self-consistent. Verification must still fail, on a signature in that entry or in a later one.
 pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&Command) -> bool) {
     let mut before = VerifiedState::default();
     for (place, recorded) in history.iter().enumerate() {
@@ -124,6 +136,7 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
     }
 }
 
+/// The control case: rechaining alone doesn't make verification fail.
 #[test]
 fn the_unchanged_log_is_accepted() {
     let audited = read_on(&VerifiedState::default(), history()).unwrap();
@@ -148,6 +161,8 @@ fn what_users_and_signers_decide_cannot_be_altered() {
     });
 }
 
+/// An altered command that keeps the original events is accepted only if `decide` produces exactly
+/// those events for it.
 #[test]
 fn a_changed_command_needs_the_events_that_follow_from_it() {
     let mut audited = VerifiedState::default();
@@ -163,7 +178,8 @@ fn a_changed_command_needs_the_events_that_follow_from_it() {
     }
 }
 
-/// Returns other events that a server could write for a command.
+/// Returns forged variants of `events`, each with one event omitted, duplicated, moved to another
+/// stream or mutated in one field.
 fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
     let mut others = Vec::new();
     for (place, (stream, event)) in events.iter().enumerate() {
@@ -176,7 +192,8 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
         others.push(with(&[(elsewhere, event.clone())]));
         let fields = serde_json::from_slice(&event.encode().unwrap()).unwrap();
         for (path, changed) in changes(&fields, "") {
-            // Nobody can even read an entry with a later protocol version, as a test in `golden.rs` shows.
+            // An entry with a future protocol version can't even be decoded. `golden.rs` tests that
+            // case.
             let protocol_version = changed["governance"]["protocol_version"].as_u64();
             if path.ends_with("protocol_version")
                 && protocol_version > Some(NEWEST_PROTOCOL_VERSION.into())
@@ -207,10 +224,10 @@ fn the_events_of_a_command_cannot_be_changed() {
 #[test]
 fn no_entry_can_be_left_out() {
     let mut before = VerifiedState::default();
-    // The last entry is an attempt. Without it there is nothing to sign.
+    // Skip the last entry: omitting it only truncates the log, leaving no attempt to sign.
     for (place, left_out) in history().iter().enumerate().take(history().len() - 1) {
         let read = read_on(&before, &history()[place + 1..]);
-        assert!(read.is_err(), "the log reads on without {:?}", left_out.command);
+        assert!(read.is_err(), "the log verifies without {:?}", left_out.command);
         before.extend(left_out).unwrap();
     }
 }

@@ -1,7 +1,10 @@
-//! What is over is forgotten after a week, and can't happen again. Otherwise the memory of every reader
-//! would grow with each payment. Nobody can tell any more whether an old id was used. So ids have a
-//! date, and one that isn't newer than a forgotten one is refused. For deposits, the height of their
-//! block counts instead.
+//! Tests that closed transfers, proposals and deposits are pruned from the state, and can't be
+//! replayed afterwards.
+//!
+//! Closed items are pruned after a week; otherwise every verifier's memory would grow with each
+//! withdrawal. The state then can't tell whether an old ID was used, so IDs embed a timestamp, and
+//! an ID that isn't newer than every pruned one is refused. For deposits, the block height takes
+//! the place of the timestamp.
 
 use crate::{commands::*, ledger::*, names::*, signer_builds::reach};
 use strongroom_domain::{
@@ -12,18 +15,20 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// An id with this date, as the server makes them.
+/// Returns an ID with `time` in its top 48 bits, in milliseconds, like the IDs that the server
+/// generates.
 fn dated(time: Timestamp) -> Uuid {
     Uuid::from_u128(u128::from(time.micros() / 1_000) << 80)
 }
 
-/// Waits until everything that is over now is forgotten.
+/// Advances the clock past the retention period, then appends an unrelated entry to trigger
+/// pruning.
 pub(crate) fn forget(ledger: &mut TestLedger) {
     ledger.wait(REMEMBERED_S + 3_600);
     ledger.execute(reach(ledger, 1)).unwrap();
 }
 
-/// A request for 1 000 of the client's ether.
+/// Builds a request to withdraw 1 000 of the client's ether, with the given IDs.
 fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
     let intent = Intent { transfer: TransferId(transfer), ..intent(1, ETH_WALLET, 1_000) };
     let proposal = ProposalId(proposal);
@@ -31,7 +36,7 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
-/// Credits the client with 1 400 in a block of this height.
+/// Records and credits a deposit of 1 400 at `height`, which covers one call to [`pay`].
 fn deposit(ledger: &mut TestLedger, height: u64) {
     let place = format!("{height:064x}");
     let hash = block(1).hash;
@@ -42,7 +47,8 @@ fn deposit(ledger: &mut TestLedger, height: u64) {
     ledger.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
-/// Carries out a payment of 1 000 of the client's ether, for which the network takes 400.
+/// Takes `intent`, a withdrawal of 1 000 of the client's ether, from request to finalization. The
+/// network fee is 400.
 pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     let transfer = intent.transfer;
     let proposal = ProposalId(dated(ledger.now));
@@ -73,7 +79,8 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
 #[test]
 fn memory_does_not_grow_with_the_number_of_payments() {
     let mut ledger = TestLedger::funded();
-    // A deposit and a payment every 12 hours. After 100 days, the sums for limits over time are complete.
+    // One deposit and one withdrawal every 12 hours. The first sample is taken after 100 days, once
+    // the totals for velocity limits have reached their full size.
     let mut sizes = Vec::new();
     for n in 1..=2_000 {
         ledger.wait(43_200);
@@ -84,7 +91,7 @@ fn memory_does_not_grow_with_the_number_of_payments() {
             sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
         }
     }
-    // Some counters have more digits.
+    // Allow for counters that have gained digits.
     assert!(sizes[0].abs_diff(sizes[1]) < 100, "{sizes:?} bytes after 200 and 2 000 payments");
     let state = &ledger.state;
     assert_eq!(state.transfers.len() + state.closed.transfers, 2_000);
@@ -107,12 +114,13 @@ fn ids_of_forgotten_payments_and_proposals_are_refused() {
     for (transfer, proposal) in [(old, new), (new, old), (older, new), (new, older)] {
         ledger.refused(request(&ledger, transfer, proposal), ErrorCode::IdDate);
     }
-    // The next higher id is new.
+    // The smallest ID above the pruned one is accepted.
     let next = Uuid::from_u128(old.as_u128() + 1);
     ledger.execute(request(&ledger, next, next)).unwrap();
 }
 
-/// Once it was forgotten, all usual ids would be too old.
+/// Once a far-future ID was pruned, every ordinary ID would be refused as too old. An ID may be at
+/// most a day ahead.
 #[test]
 fn ids_from_the_future_are_refused() {
     let mut ledger = TestLedger::funded();
@@ -125,13 +133,14 @@ fn ids_from_the_future_are_refused() {
     ledger.execute(request(&ledger, latest, latest)).unwrap();
 }
 
-/// Otherwise whoever steals the server for a minute could stop a network's deposits for good.
+/// Otherwise an attacker who briefly controls the server could block a network's deposits
+/// permanently.
 #[test]
 fn an_invented_height_does_not_make_later_deposits_too_old() {
     let mut ledger = TestLedger::funded();
     let invented = 1 << 40;
     deposit(&mut ledger, invented);
-    // It finalizes the one before.
+    // This deposit finalizes the previous one.
     deposit(&mut ledger, invented + 1_000);
     for height in [2_000, 3_000] {
         forget(&mut ledger);
@@ -142,18 +151,19 @@ fn an_invented_height_does_not_make_later_deposits_too_old() {
 #[test]
 fn a_forgotten_deposit_is_not_credited_again() {
     let mut ledger = TestLedger::funded();
-    // It finalizes the deposits in blocks 1 to 3.
+    // This deposit finalizes the fixture's deposits, in blocks 1 to 3.
     deposit(&mut ledger, 1_000);
     let see = |n| {
         let (deposit, seen) = seen(ETH_WALLET, n, 600_000);
         Command::SeeDeposit { deposit, seen }
     };
     forget(&mut ledger);
-    assert!(ledger.execute(see(3)).unwrap().is_empty(), "the server can read the block again");
+    assert!(ledger.execute(see(3)).unwrap().is_empty(), "rescanning the block is idempotent");
     deposit(&mut ledger, 2_000);
     ledger.refused(see(1), ErrorCode::DepositState);
     ledger.refused(see(3), ErrorCode::DepositState);
-    // Nobody can tell whether this one was credited, too.
+    // A new deposit at a pruned height is refused too: the state can't tell whether it was
+    // credited.
     let place = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
     let deposit = DepositId::derive(Network::ETHEREUM_DEV, place.as_str());
@@ -163,7 +173,9 @@ fn a_forgotten_deposit_is_not_credited_again() {
     ledger.execute(see(4)).unwrap();
 }
 
-/// Observers would confirm the last report, because the deposit really is in that block.
+/// A compromised server reports a pruned deposit in a recent block, reverts it, and reports it
+/// again in its real block. Observers (independent chain watchers) would attest that last report
+/// because it is true, so the domain must refuse it.
 #[test]
 fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
     let mut ledger = TestLedger::funded();

@@ -1,6 +1,9 @@
-//! Moves within a wallet, which nobody approves. They sweep clients' deposits, cost no more than
-//! the policy says, and pay nobody else. A token can't leave an address without native coins for the
-//! fee. So the institution's gas account first sends some there.
+//! Tests the internal transfers that the server makes without approval: sweeps, gas top-ups and
+//! UTXO consolidations. They must stay within the wallet and within the policy's fee limits.
+//!
+//! A sweep moves a deposit from a client's address to the wallet's omnibus address. Sweeping a
+//! token requires the native asset for the fee, so a gas top-up funds the client's address first.
+//! The institution's gas account pays for both, within a daily fee budget.
 
 use crate::{
     commands::*,
@@ -24,9 +27,11 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Clients share this wallet, because its key has child keys.
+/// An Ethereum wallet that clients share. Its key supports child derivation, so each has its own
+/// deposit address.
 const WALLET: WalletId = WalletId(Uuid::from_u128(0xe01));
 const KEY: KeyId = KeyId(Uuid::from_u128(0xe11));
+/// The derivation path of the client's deposit address.
 const CLIENT_AT: AddressPath = AddressPath::deposit(1);
 
 fn own() -> Address {
@@ -37,8 +42,8 @@ fn clients() -> Address {
     address("0xClients")
 }
 
-/// A wallet whose own address belongs to the gas account, which has 100 000 there, and an address
-/// of a client. An internal transfer may cost 1 000, and all internal transfers of a day 2 000.
+/// Builds a ledger in which [`WALLET`] has an omnibus address, holding 100 000 of the gas account,
+/// and one client address. The policy limits fees to 1 000 per internal transfer and 2 000 per day.
 fn ready() -> TestLedger {
     let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
@@ -59,6 +64,8 @@ fn ready() -> TestLedger {
     ledger
 }
 
+/// Records and credits deposit `n`: at the omnibus address for the gas account, otherwise at the
+/// client's address.
 fn receive(
     ledger: &mut TestLedger,
     n: u8,
@@ -74,17 +81,18 @@ fn receive(
     deposit
 }
 
-/// A deposit of native coins at the client's address.
+/// Credits a deposit of ETH at the client's address.
 fn coins(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     receive(ledger, n, ETH_ACCOUNT, ETH, amount)
 }
 
-/// A deposit of tokens at the client's address.
+/// Credits a deposit of USDC at the client's address.
 fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     let account = AccountId::derive(CLIENT, tokens::usdc());
     receive(ledger, n, account, tokens::usdc(), amount)
 }
 
+/// Returns the balances and nonce that the log records for one address of the wallet.
 fn at(ledger: &TestLedger, address: AddressPath) -> &ChainAccount {
     ledger.state.wallets[&WALLET].active().unwrap().funds.balance().unwrap().at(address)
 }
@@ -93,6 +101,8 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
+/// Builds a sweep from the client's address to the omnibus address. A sweep of ETH subtracts its
+/// fee from the amount.
 fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) -> InternalRequested {
     let intent = Intent {
         transfer,
@@ -120,7 +130,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
     InternalRequested { intent, internal }
 }
 
-/// Brings gas to the client's address.
+/// Builds a gas top-up from the omnibus address to the client's address.
 fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
     (gas.intent.subtract_fee, gas.intent.destination) = (false, clients());
@@ -128,7 +138,8 @@ fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     gas
 }
 
-/// Carries out an internal transfer, whose transaction gets the number `n`. The network takes 500.
+/// Takes an internal transfer from request to confirmation, with a network fee of 500. `n` selects
+/// its txid and block.
 fn carry_out(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
@@ -136,6 +147,8 @@ fn carry_out(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     ledger.execute(confirmed(transfer, n, paid)).unwrap();
 }
 
+/// Requests, authorizes, signs and broadcasts an internal transfer, and checks that a signer
+/// accepts the attempt.
 fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let from = requested.internal.from;
@@ -150,6 +163,7 @@ fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequest
     ledger.execute(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
 }
 
+/// Builds the confirmation of transaction `n`, with a network fee of 500.
 fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
     let Command::ConfirmTransfer { confirmed, change, .. } = confirm(n, 1, paid.units(), None)
     else {
@@ -172,11 +186,12 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     carry_out(&mut ledger, 1, sweep);
     assert_eq!(free(&ledger), 149_500);
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
-    // Only the gas account pays, and the books balance without an entry for the internal transfer.
+    // Only the gas account is charged. The ledger balances without a posting for the swept amount.
     assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
 
-/// It then leaves its address.
+/// The top-up's ID is derived from the deposit's, so it can't be repeated. The sweep then spends
+/// the gas.
 #[test]
 fn a_token_gets_gas_once_for_each_deposit() {
     let mut ledger = ready();
@@ -203,7 +218,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
     );
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     assert_eq!(total(&ledger, tokens::GAS), 99_000);
-    // The next deposit gets its own gas, on the next day, because today's budget is used up.
+    // The next deposit gets its own top-up, a day later because today's budget is exhausted.
     ledger.wait(86_400);
     let next = usdc(&mut ledger, 3, 100);
     ledger
@@ -215,7 +230,8 @@ fn a_token_gets_gas_once_for_each_deposit() {
         .unwrap();
 }
 
-/// Otherwise the client would be credited with the institution's coins.
+/// On chain, a top-up looks like a deposit to the client's address. Accepting it as one would
+/// credit the client with the institution's funds.
 #[test]
 fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     let mut ledger = ready();
@@ -224,6 +240,7 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     let transfer = requested.intent.transfer;
     carry_out(&mut ledger, 1, requested);
     ledger.execute(Command::FinalizeTransfer { transfer }).unwrap();
+    // The txid of the top-up.
     let place = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
     let deposit = DepositId::derive(ETH.network(), place.as_str());
@@ -238,12 +255,15 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
     forget(&mut ledger);
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
+    // A deposit in a higher block lets the state drop the top-up's txid. From then on, the report
+    // is refused because its block is too old.
     coins(&mut ledger, 3, 50_000);
     assert!(ledger.state.moved.is_empty());
     ledger.refused(see, ErrorCode::DepositState);
 }
 
-/// Otherwise a server that invents deposits could scatter the wallet's coins over clients' addresses.
+/// Otherwise a compromised server could fabricate deposits and scatter the wallet's funds across
+/// client addresses. Each top-up here counts 1 000: its amount plus its max fee.
 #[test]
 fn gas_for_clients_addresses_counts_towards_the_days_budget() {
     let mut ledger = ready();
@@ -287,19 +307,22 @@ fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
         ledger.execute(collect(n, 1_000)).unwrap();
     }
     ledger.refused(collect(3, 1), ErrorCode::Budget);
+    // Pending sweeps still reserve their max fee on the next day, until one of them ends.
     ledger.wait(86_400);
     ledger.refused(collect(3, 1), ErrorCode::Budget);
     ledger.execute(fail(1)).unwrap();
     ledger.execute(collect(3, 1_000)).unwrap();
 }
 
-/// The program that invents attacks found this one.
+/// A compromised server reports a false reorg and then cancels the transfer, to spend fees beyond
+/// the daily budget. Automated attack generation found this; see `docs/audit/attack.md`.
 #[test]
 fn a_false_reorg_does_not_renew_the_budget() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
-    // Each is authorized to cost 500, so three fit into the day's 2 000.
+    // Each sweep reserves 1 000 but is charged only its authorized fee of 500, so three fit into
+    // the daily 2 000.
     for n in 1..=3 {
         carry_out(&mut ledger, n, collect(n));
     }
@@ -313,7 +336,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
     ledger.refused(cancel.clone(), ErrorCode::Budget);
     ledger.wait(86_400);
     ledger.execute(cancel).unwrap();
-    // The cancellation counts on its own day.
+    // The cancellation is charged to the day on which it is authorized.
     assert_eq!(ledger.state.fee_budgets[&Network::ETHEREUM_DEV].authorized(), Amount::new(1_000));
 }
 
@@ -366,7 +389,8 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);
 }
 
-/// The chain loses the deposit and then the internal transfer, and confirms both again.
+/// A reorg reverts the deposit and then its sweep. Once both confirm again, the balances are as
+/// before.
 #[test]
 fn a_deposit_and_its_move_can_both_be_reverted() {
     let mut ledger = ready();
@@ -410,6 +434,7 @@ fn small_utxos_are_joined_into_one_change_output() {
         allows: None,
     };
     let joined = InternalRequested { intent, internal };
+    // Consolidation is refused until the policy has a gas station for the network.
     ledger.refused(Command::RequestInternalTransfer(joined.clone()), ErrorCode::InternalTransfer);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
@@ -433,7 +458,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     };
     let confirmed = Confirmed { fee: Amount::new(500), ..confirmed };
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
-    // A reorg undoes it, and then it confirms again.
+    // It confirms, is reverted by a reorg, and confirms again.
     for step in [confirm.clone(), Command::RevertTransfer { transfer }, confirm] {
         ledger.execute(step).unwrap();
     }
@@ -443,7 +468,9 @@ fn small_utxos_are_joined_into_one_change_output() {
     assert_eq!(total(&ledger, LTC_ACCOUNT), 1_799_500);
 }
 
-/// If it succeeded after all, its destination has a real surplus, which observers would attest and a quorum credit.
+/// Observers are independent chain watchers. If the server could falsely report a failure without
+/// them, the destination would have a real surplus, which observers would attest and a quorum would
+/// credit.
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = ready();

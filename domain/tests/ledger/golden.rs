@@ -1,5 +1,8 @@
-//! Compares commands and events of every type with the golden files, byte for byte. A difference
-//! means that the format of the log has changed; `docs/develop/protocol-versions.md` explains how to regenerate the files.
+//! Compares the encoding of every command and event type with its golden file in `tests/golden`,
+//! byte for byte, and tests that decoding accepts only that canonical encoding.
+//!
+//! A mismatch means that the log format has changed. `docs/develop/protocol-versions.md` explains
+//! how to regenerate the files.
 
 use crate::{commands::*, fixed, institution::*, ledger::*, names::*};
 use proptest::prelude::*;
@@ -30,7 +33,7 @@ use strongroom_domain::{
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
-/// The names of all events and commands.
+/// Returns the serialized names of all event and command types.
 fn names() -> Vec<String> {
     let events = [
         GovernanceEvent::KINDS,
@@ -53,17 +56,18 @@ fn names() -> Vec<String> {
         CounterpartyEvent::KINDS,
     ]
     .concat();
-    // Serde lists all commands if it gets an unknown one.
+    // Serde's error for an unknown variant lists every valid one in backticks.
     let error = serde_json::from_str::<Command>("\"?\"").unwrap_err().to_string();
     let commands = error.split('`').skip(3).step_by(2);
     events.into_iter().chain(commands).map(str::to_owned).collect()
 }
 
+/// Returns the path of the golden file `name`.
 pub(crate) fn golden(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
 
-/// The golden file of a command or event.
+/// Reads the golden file of a command or event type.
 fn stored(name: &str) -> Vec<u8> {
     let path = golden(&format!("{name}.json"));
     fs::read(&path).unwrap_or_else(|error| {
@@ -75,7 +79,7 @@ fn stored(name: &str) -> Vec<u8> {
     })
 }
 
-/// Reads a payload as every reader of a log does.
+/// Decodes a payload as a verifier does, under a placeholder entry header.
 fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
     let entry = EntryRef {
         position: Position::FIRST,
@@ -87,9 +91,10 @@ fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
     RecordedEntry::read(&entry, Digest::ZERO, payload).map_err(|error| error.reason)
 }
 
-/// Returns a payload with a stored command, or with a stored event after any command.
+/// Wraps an encoded command or event in an entry payload. An event is placed after an arbitrary
+/// command, in an arbitrary stream.
 fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
-    // Only events have an aggregate before their name.
+    // Only event names contain a dot: `aggregate.event`.
     if name.contains('.') {
         let start = format!("[\"open-reserves\",[\"governance\",\"{name}\",");
         [start.as_bytes(), stored, b"]]"].concat()
@@ -98,7 +103,9 @@ fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The entries of several logs, which together have every command and every type of event.
+/// Returns several logs that together contain every command and event type.
+///
+/// Order matters: each golden file holds the last occurrence of its type.
 pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let mut ledger = TestLedger::funded();
     let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
@@ -188,7 +195,8 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     histories
 }
 
-/// Returns a real command and event of every type, as they are stored. If several logs have one, the last one counts.
+/// Returns an encoded example of each command and event type, by name. The last occurrence in
+/// [`histories`] wins.
 fn everything_that_happens() -> BTreeMap<String, Vec<u8>> {
     let mut everything = BTreeMap::new();
     for recorded in histories().into_iter().flatten() {
@@ -210,13 +218,15 @@ fn name_of(command: &Command) -> String {
     }
 }
 
-/// Writes a missing file if STRONGROOM_NEW_GOLDEN is set, and never changes an existing one.
+/// Writes a missing golden file if `STRONGROOM_NEW_GOLDEN` is set. Never overwrites an existing
+/// one.
 pub(crate) fn write_new(name: &str, bytes: &[u8]) {
     if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() && !golden(name).exists() {
         fs::write(golden(name), bytes).unwrap();
     }
 }
 
+/// Asserts that `text`, typically a signed message, equals the golden file `name`.
 pub(crate) fn same_text(name: &str, text: &str) {
     write_new(name, text.as_bytes());
     let stored = fs::read_to_string(golden(name)).unwrap();
@@ -227,11 +237,11 @@ pub(crate) fn same_text(name: &str, text: &str) {
 fn every_command_and_event_is_written_as_in_its_golden_file() {
     let happened = everything_that_happens();
     for name in names() {
-        let today = happened.get(&name).unwrap_or_else(|| panic!("nothing gives {name}"));
+        let today = happened.get(&name).unwrap_or_else(|| panic!("no history contains {name}"));
         write_new(&format!("{name}.json"), today);
         let today = String::from_utf8_lossy(today);
         let stored = String::from_utf8(stored(&name)).unwrap();
-        assert_eq!(today, stored, "{name}: the same facts give other bytes today");
+        assert_eq!(today, stored, "{name}: the encoding differs from the golden file");
     }
 }
 
@@ -277,9 +287,10 @@ fn unknown_repeated_or_missing_fields_are_refused() {
     }
 }
 
-/// Every value has one spelling, so that readers decode exactly what was hashed.
+/// Every value has exactly one valid encoding, so verifiers decode exactly what was hashed.
 #[test]
 fn no_payload_has_a_second_spelling() {
+    // The event type, a fragment of its canonical encoding, and the fragment's replacement.
     let cases: [(&str, &str, &str); 9] = [
         ("account.hold-placed", "\"501000\"", "\"0501000\""),
         ("account.hold-placed", "\"501000\"", "501000"),
@@ -293,7 +304,7 @@ fn no_payload_has_a_second_spelling() {
     ];
     for (kind, from, to) in cases {
         let golden = match kind {
-            // The golden file is about a policy, which has no such field.
+            // The golden file holds a policy proposal, which has no `known_as` field.
             "proposal.opened" => {
                 let mut ledger = TestLedger::funded();
                 let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -313,7 +324,7 @@ fn no_payload_has_a_second_spelling() {
     }
 }
 
-/// A parser keeps only one of them.
+/// A JSON parser would silently keep only one of the two entries.
 #[test]
 fn a_map_that_names_a_key_twice_is_refused() {
     let text = String::from_utf8(stored("governance.policy-changed")).unwrap();
@@ -340,6 +351,7 @@ fn the_entry_that_begins_an_unknown_protocol_version_is_unreadable() {
     }
 }
 
+/// Generates arbitrary JSON values.
 fn json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -365,7 +377,8 @@ proptest! {
         let _ = Event::decode(which.get(&names()).as_str(), &serde_json::to_vec(&value).unwrap());
     }
 
-    /// It never panics either.
+    /// With one byte overwritten, a payload either fails to decode or re-encodes to the same bytes.
+    /// Decoding never panics.
     #[test]
     fn decoding_never_takes_one_spelling_for_another(
         which in any::<prop::sample::Index>(),

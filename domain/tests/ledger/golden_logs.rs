@@ -1,7 +1,9 @@
-//! Replays stored logs, so that no decision or signed text changes unnoticed.
+//! Replays stored logs through the verifier, to detect any change in how commands are decided or in
+//! the messages that are signed.
 //!
-//! A file has a line for each entry: its position, its date and its payload. Logs share the entries
-//! with which they begin, so each entry follows the nearest one above it that has the position before.
+//! Each protocol version has one file, with a line per entry: position, timestamp and payload. The
+//! logs in a file share their common prefixes, so it is a tree in depth-first order: an entry's
+//! predecessor is the nearest line above it with the previous position.
 
 use crate::{
     calls,
@@ -15,13 +17,14 @@ use strongroom_domain::{
     proposal::Subject,
 };
 
-/// Returns the file with the logs that this build writes.
+/// Renders the logs that the current build produces, in the file format described above.
 fn logs_of_this_build() -> String {
     let mut logs = histories();
     logs.push(screenings::cleared_by_officers().history);
     logs.push(rules::allowed_and_refused().history);
     logs.push(calls::called().history);
-    // Sorting by all leaves up to an entry puts it after its predecessors, and keeps shared entries once.
+    // Keying each entry by the leaf hashes of its whole prefix sorts it after its predecessors, and
+    // deduplicates shared entries.
     let mut lines = BTreeMap::new();
     for log in logs {
         let mut leaves = Vec::new();
@@ -35,7 +38,8 @@ fn logs_of_this_build() -> String {
     lines.into_values().collect()
 }
 
-/// Returns the text of each protocol version's file, by its name.
+/// Returns the contents of each protocol version's file, by file name. Writes the newest one if it
+/// is missing and `STRONGROOM_NEW_GOLDEN` is set.
 fn stored_logs() -> BTreeMap<String, String> {
     let name_of = |protocol_version| format!("logs-protocol-version-{protocol_version}.txt");
     if !golden(&name_of(NEWEST_PROTOCOL_VERSION)).exists() {
@@ -50,8 +54,9 @@ fn stored_logs() -> BTreeMap<String, String> {
     (1..=NEWEST_PROTOCOL_VERSION).map(name_of).map(read).collect()
 }
 
+/// Verifies every log in a file, and panics at the first violation.
 fn audit(name: &str, text: &str) {
-    // The state after each entry of the current log, by its position.
+    // The state after each entry of the current branch, indexed by position.
     let mut states = vec![VerifiedState::default()];
     for (number, line) in (1..).zip(text.lines()) {
         let (position, rest) = line.split_once(' ').unwrap();
@@ -74,7 +79,8 @@ fn stored_logs_are_decided_as_when_they_were_written() {
     for (name, text) in &logs {
         audit(name, text);
     }
-    // A kind that no stored log has could change unnoticed.
+    // Every kind of rule and proposal must occur in a stored log, or its behavior could change
+    // unnoticed.
     let rules = EffectKind::ALL.iter().map(|kind| format!("\"{}\"", kind.id()));
     let proposals = Subject::NAMES.iter().map(|name| format!("\"subject\":{{\"{name}\""));
     let is_missing = |part: &String| !logs.values().any(|text| text.contains(part));

@@ -1,4 +1,9 @@
-//! Users, rights, keys and policies, and who must approve their changes.
+//! Tests changes to users, roles, approval keys, witnesses and the policy, and the quorums that
+//! must approve them.
+//!
+//! In the fixture, `ANN`, `BEN`, `CAT` and `DAN` form the group `treasury`, any two of whom are a
+//! quorum. `OLA` is the security officer, `COM` the compliance officer and `ADA` the administrator.
+//! Other test modules reuse the proposal helpers.
 
 use crate::{institution::*, ledger::*, names::*};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -17,17 +22,20 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Somebody new.
+/// A user who is not enrolled at genesis.
 const EVA: UserId = UserId(Uuid::from_u128(0xe1));
-/// A service account.
+/// A service account that is not enrolled at genesis.
 const BOT: UserId = UserId(Uuid::from_u128(0xb0));
+/// How long an approved policy waits before it can be enacted, in [`ledger_with_policy_delay`].
 const DELAY_S: u64 = 600;
+/// The web origin for which passkeys are registered.
 const ORIGIN: &str = "https://custody.example";
 
 pub(crate) fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xa000 + n))
 }
 
+/// Builds the command by which `INITIATOR` opens proposal `n`, which expires in an hour.
 pub(crate) fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let proposal = proposal_id(n);
     let initiator = INITIATOR;
@@ -35,26 +43,30 @@ pub(crate) fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command
     Command::Propose { proposal, subject, initiator, expires_at }
 }
 
+/// Builds the command that proposes `change` as proposal `n`.
 fn users(ledger: &TestLedger, n: u128, change: &UserChange) -> Command {
     propose(ledger, n, Subject::Users(change.clone()))
 }
 
-/// Proposes something, which two users approve.
+/// Opens proposal `n`, and has Ann and Ben approve it.
 fn propose_and_approve(ledger: &mut TestLedger, n: u128, subject: Subject) {
     ledger.execute(propose(ledger, n, subject)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
+/// Applies `change` through proposal `n`, approved by Ann and Ben.
 pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: UserChange) {
     propose_and_approve(ledger, n, Subject::Users(change));
 }
 
+/// Asserts that proposing `change` is refused with `code`.
 fn refused(ledger: &TestLedger, change: UserChange, code: ErrorCode) {
     let mut ledger = ledger.clone();
     let command = users(&ledger, 99, &change);
     ledger.refused(command, code);
 }
 
+/// Builds an invited user who has no approval key yet.
 fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     User {
         id,
@@ -66,14 +78,17 @@ fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     }
 }
 
+/// Returns the deterministic P-256 private key `n`.
 fn secret(n: u8) -> SigningKey {
     SigningKey::from_slice(&Digest::sha256(&[n]).0).unwrap()
 }
 
+/// Returns the public key of [`secret`] `n`, as a compressed SEC 1 point.
 fn point(n: u8) -> Bytes {
     Bytes(secret(n).verifying_key().to_encoded_point(true).as_bytes().to_vec())
 }
 
+/// Returns the passkey whose private key is [`secret`] `n`.
 fn passkey(n: u8) -> ApprovalKey {
     ApprovalKey::WebAuthn {
         key: point(n),
@@ -87,13 +102,14 @@ fn sha256(bytes: &[u8]) -> [u8; 32] {
     Digest::sha256(bytes).0
 }
 
-/// What passkey `n` signs for a text, on a page of `origin`.
+/// Builds the assertion that passkey `n` produces for `text` on a page at `origin`.
 fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
     let challenge = URL_SAFE_NO_PAD.encode(sha256(text.as_bytes()));
     let client_data = format!(
         r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{origin}","crossOrigin":false}}"#
     );
     let mut authenticator_data = sha256(b"custody.example").to_vec();
+    // The flags (user present, user verified), then a signature counter of 1.
     authenticator_data.extend([0b0000_0101, 0, 0, 0, 1]);
     let mut signed = authenticator_data.clone();
     signed.extend(sha256(client_data.as_bytes()));
@@ -105,11 +121,12 @@ fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
     }
 }
 
+/// Builds a vote on proposal `n` with an explicit key and evidence.
 fn vote_with(n: u128, approver: UserId, key: Bytes, evidence: VoteEvidence, vote: Vote) -> Command {
     Command::CastVote { proposal: proposal_id(n), vote, approver, key, evidence }
 }
 
-/// An institution whose policies wait before they come into force.
+/// Builds a funded ledger in which an approved policy waits [`DELAY_S`] before it can be enacted.
 fn book_with_policy_delay() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.policy_delay_s = DELAY_S;
@@ -117,12 +134,14 @@ fn book_with_policy_delay() -> TestLedger {
     ledger.create_wallets().fund()
 }
 
+/// Returns the active policy with only its version incremented.
 fn next_policy(ledger: &TestLedger) -> Policy {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
 
+/// Returns the next policy with an empty allowlist, which is stricter than the active one.
 fn without_exchange(ledger: &TestLedger) -> Policy {
     let mut policy = next_policy(ledger);
     policy.destinations.clear();
@@ -133,7 +152,7 @@ fn active_governance(ledger: &TestLedger) -> &strongroom_domain::governance::Act
     ledger.state.governance.in_force().unwrap()
 }
 
-/// A log with every event of governance.
+/// Builds a log with every kind of governance event, for the golden files.
 pub(crate) fn governed() -> TestLedger {
     let mut ledger = book_with_policy_delay();
     change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
@@ -154,7 +173,7 @@ pub(crate) fn governed() -> TestLedger {
     let text = ledger.approval_message(proposal_id(4), CAT, Vote::Reject);
     let evidence = assertion(3, &text, ORIGIN);
     ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Reject)).unwrap();
-    // The golden files have the newest event of each kind. This one is about a user.
+    // A golden file holds the last event of its type, so end with a proposal about a user.
     change(&mut ledger, 5, UserChange::Invite { user: ANN, invitation: Digest([9; 32]) });
     ledger
 }
@@ -165,7 +184,7 @@ fn a_quorum_changes_users_rights() {
     change(&mut ledger, 1, UserChange::Enroll(user(EVA, &[Role::Approver], &["treasury"])));
     assert!(
         !active_governance(&ledger).groups()[&label("treasury")].contains(&EVA),
-        "without a key"
+        "a user without an approval key must not count as a group member"
     );
     let key = ApprovalKey::P256 { key: point(5) };
     change(&mut ledger, 2, UserChange::AddKey { user: EVA, key });
@@ -199,7 +218,7 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     change(&mut ledger, 1, UserChange::ChangeWitnesses(more.clone()));
     assert_eq!(active_governance(&ledger).witnesses(), signers + 3);
     refused(&ledger, UserChange::ChangeWitnesses(more.clone()), ErrorCode::UserChange);
-    // A signer's key would count twice.
+    // An outside witness can't share a signer's key, whose cosignature would then count twice.
     more.outside[0].key = public(&witness_key_of(1));
     refused(&ledger, UserChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..initialized };
@@ -207,6 +226,7 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     assert_eq!(active_governance(&ledger).witnesses(), signers);
 }
 
+/// Builds a valid rotation of the log's two keys. The ML-DSA key is a placeholder.
 pub(crate) fn new_log_keys() -> UserChange {
     let log_key = public(&witness_key_of(9));
     UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44: Bytes(vec![0x77; 1312]) }
@@ -237,7 +257,7 @@ fn both_log_keys_must_be_new_and_valid() {
     refuses(&ed25519, &governance.log_key_ml_dsa_44, ErrorCode::UserChange);
     refuses(&Bytes(vec![0; 31]), &ml_dsa_44, ErrorCode::GovernanceInvalid);
     refuses(&ed25519, &Bytes(vec![0x77; 1311]), ErrorCode::GovernanceInvalid);
-    // These are the keys of a witness and of an approver.
+    // Neither a witness's key nor an approver's can be reused as the log key.
     refuses(&public(&witness_key_of(1)), &ml_dsa_44, ErrorCode::GovernanceInvalid);
     refuses(&public(&key_of(ANN.0)), &ml_dsa_44, ErrorCode::ApprovalKeyInvalid);
 }
@@ -330,7 +350,7 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
         UserChange::ChangeQuorums(GovernanceQuorums { policy: policy.to_vec(), ..quorums })
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
-    // If Ann makes the request, only three are left.
+    // The group has four members, but Ann is also an initiator and can't approve her own requests.
     refused(&ledger, change_quorum(&four), ErrorCode::QuorumUnmeetable);
     let strangers = [Requirement { approvals: 2, group: label("nobody") }];
     refused(&ledger, change_quorum(&strangers), ErrorCode::QuorumUnmeetable);
@@ -413,6 +433,7 @@ fn passkeys_and_tokens_can_approve_too() {
     assert!(!active_governance(&ledger).users.contains_key(&COM));
 }
 
+/// Approvals are rechecked against the current users and keys, both at the quorum and by signers.
 #[test]
 fn users_who_leave_do_not_count_any_more() {
     let mut ledger = TestLedger::with_officers();
@@ -421,7 +442,7 @@ fn users_who_leave_do_not_count_any_more() {
     ledger.approve(transfer_proposal(1), &[DAN]);
     change(&mut ledger, 1, UserChange::Remove { user: DAN });
     ledger.approve(transfer_proposal(1), &[CAT]);
-    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan is gone");
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan was removed");
     ledger.approve(transfer_proposal(1), &[BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -432,18 +453,19 @@ fn users_who_leave_do_not_count_any_more() {
     assert_eq!(
         refusal.code,
         ErrorCode::SignerQuorum,
-        "with a key that is Cat's no more: {refusal}"
+        "Cat's approval used a key that was since removed: {refusal}"
     );
 }
 
-/// Replaces Cat's key.
+/// Replaces Cat's Ed25519 key with passkey 3, through proposals `n` and `n + 1`.
 fn replace_key(ledger: &mut TestLedger, n: u128) {
     change(ledger, n, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
     change(ledger, n + 1, UserChange::RemoveKey { user: CAT, key });
 }
 
-/// The vote is signed with the new key.
+/// Removing a key invalidates the vote signed with it, so the approver may vote once more with the
+/// new key.
 #[test]
 fn an_approver_votes_again_after_their_key_was_replaced() {
     for before in [Vote::Approve, Vote::Reject] {
@@ -475,7 +497,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
     }
 }
 
-/// Signers require the present group, besides the users who were asked first.
+/// Signers require an approver to be in the group now, as well as when the proposal was opened.
 #[test]
 fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
     let mut ledger = TestLedger::with_officers();
@@ -493,13 +515,13 @@ fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
 #[test]
 fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let expire = || Command::ExpireProposal { proposal: transfer_proposal(1) };
-    // Two users can still approve it, and one of them leaves.
+    // Case 1: only two users can still approve, and one of them is removed below.
     let mut open = TestLedger::with_officers();
     open.execute(open.request(1, LTC_WALLET, 1_000)).unwrap();
     for who in [BEN, CAT] {
         open.execute(open.vote(transfer_proposal(1), who, Vote::Reject)).unwrap();
     }
-    // It waits for its time lock, and one of the two who approved it leaves.
+    // Case 2: it is approved and time-locked, and one of its two approvers is removed below.
     let mut approved = TestLedger::with_officers();
     approved.execute(approved.request(1, LTC_WALLET, WAITS_ABOVE + 1)).unwrap();
     approved.approve(transfer_proposal(1), &[CAT, DAN]);
@@ -538,7 +560,7 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     ledger.refused(veto(OLA), ErrorCode::ProposalNotOpen);
 }
 
-/// The delay is added to the time that users had.
+/// The policy delay extends the proposal's expiry.
 #[test]
 fn an_approved_policy_does_not_expire_while_it_waits() {
     let mut ledger = book_with_policy_delay();
@@ -554,6 +576,8 @@ fn an_approved_policy_does_not_expire_while_it_waits() {
     ledger.execute(Command::EnactPolicy { proposal }).unwrap();
 }
 
+/// A security officer tightens the policy while two proposals for the same version are pending.
+/// Neither may overwrite the tightened policy.
 #[test]
 fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     let mut ledger = book_with_policy_delay();
@@ -599,6 +623,7 @@ fn genesis_policy() -> Policy {
     policy_with_delays()
 }
 
+/// Otherwise a smaller quorum could bypass a rule by changing the policy.
 #[test]
 fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     let mut ledger = TestLedger::with_officers();
@@ -619,7 +644,8 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
 }
 
-/// A server claims that enough users have approved, or that an officer decided.
+/// A compromised server acts as if a quorum had approved, or names a user who is not a security
+/// officer.
 #[test]
 fn changes_without_a_quorum_are_refused() {
     let mut ledger = book_with_policy_delay();
@@ -631,7 +657,7 @@ fn changes_without_a_quorum_are_refused() {
         ledger.refused(Command::TightenPolicy { policy, user }, ErrorCode::RoleMissing);
     }
     ledger.approve(proposal, &[ANN, BEN]);
-    // It is too early.
+    // The quorum has approved, but the delay hasn't elapsed.
     ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
     ledger.refused(Command::VetoProposal { proposal, user: ANN }, ErrorCode::RoleMissing);
     ledger.execute(Command::VetoProposal { proposal, user: OLA }).unwrap();
@@ -651,7 +677,7 @@ fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
         Command::Propose { proposal, subject: subject.clone(), initiator: AUDITOR, expires_at };
     ledger.refused(strange, ErrorCode::RoleMissing);
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
-    // Somebody else's signature, and a passkey that is not enrolled.
+    // A vote in Cat's name with Dan's signature, then one with a passkey that is not enrolled.
     let text = ledger.approval_message(proposal_id(1), CAT, Vote::Approve);
     let others = VoteEvidence::Signature { signature: sign(&key_of(DAN.0), &text) };
     let vote = vote_with(1, CAT, public(&key_of(CAT.0)), others, Vote::Approve);
@@ -660,7 +686,7 @@ fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
     ledger.refused(vote, ErrorCode::ApprovalKeyUnknown);
 }
 
-/// Users approve exactly what they read.
+/// A signature over an altered message is refused, so approvers authorize exactly what they read.
 #[test]
 fn a_payment_is_bound_to_its_approval_message() {
     let mut ledger = TestLedger::with_officers();
@@ -703,7 +729,8 @@ fn a_protocol_version_is_never_taken_back() {
     );
 }
 
-/// So a release that doesn't know the protocol version can be installed again while users decide about it.
+/// A release that doesn't support the version can therefore still be reinstalled while the vote is
+/// open.
 #[test]
 fn an_unknown_protocol_version_can_be_proposed_but_not_begun() {
     let mut ledger = TestLedger::with_officers();

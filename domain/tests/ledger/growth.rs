@@ -1,5 +1,8 @@
-//! What every reader of a log must keep of entries that a server can write without a quorum. A
-//! malicious one could send its signers millions. SECURITY.md says what they cost.
+//! Tests the bounds on state growth from entries that the server can write without a quorum.
+//!
+//! Every verifier keeps the state in memory, and a compromised server could send its signers
+//! millions of such entries. `SECURITY.md` documents their cost. Sizes are measured as serialized
+//! JSON.
 
 use crate::{
     commands::*, forgetting::pay, governance::proposal_id, ledger::*, names::*, orders, policy,
@@ -16,10 +19,11 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// How many of each are written.
+/// How many items of each kind the size test writes.
 const MANY: u32 = 1_500;
 
-/// The name, the most bytes of JSON that may stay of each, and the commands that write it.
+/// A kind of item: its description, the maximum bytes of JSON that the state may retain per item,
+/// and a function that builds the commands for item `n`.
 type Kind = (&'static str, usize, fn(&TestLedger, u32) -> Vec<Command>);
 
 const KINDS: [Kind; 8] = [
@@ -68,10 +72,12 @@ const KINDS: [Kind; 8] = [
     }),
 ];
 
+/// Returns ID `n` within the namespace `kind`, so that different kinds of item never collide.
 fn id(kind: u128, n: u32) -> Uuid {
     Uuid::from_u128((kind << 64) + u128::from(n))
 }
 
+/// Builds a request to withdraw 1 000 of LTC to `to`. Only `rltc1qexchange` is allowlisted.
 fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &str) -> Command {
     let transfer = TransferId(transfer);
     let destination = address(to);
@@ -83,7 +89,7 @@ fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &st
 
 #[test]
 fn readers_keep_little_of_what_a_server_can_write_alone() {
-    // A map keeps so much of closed payments and proposals, besides the id.
+    // The in-memory size of a closed transfer or proposal in its map, excluding the ID.
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
     let mut ledger = TestLedger::with_officers();
     let kept = |ledger: &TestLedger| serde_json::to_vec(&ledger.state).unwrap().len();
@@ -95,17 +101,19 @@ fn readers_keep_little_of_what_a_server_can_write_alone() {
             }
         }
         let each = (kept(&ledger) - before) / usize::try_from(MANY).unwrap();
-        assert!(each <= most, "{each} bytes stay of {what}");
+        assert!(each <= most, "the state retains {each} bytes for {what}");
     }
     let events: usize = ledger.history.iter().map(|recorded| recorded.events.len()).sum();
     assert!(events > 20_000, "{events} events");
 }
 
-/// Approvers must be told whether an address was ever paid, so 8 bytes of its hash stay. In JSON they take 21.
+/// Approvers must see whether an address was ever paid, so the state retains 8 bytes of its hash
+/// (21 in JSON).
 #[test]
 fn a_few_bytes_stay_of_a_withdrawal_to_a_new_address() {
     let mut ledger = orders::paying_anybody();
-    // A withdrawal every 12 hours. After 100 days, the sums for limits over time are complete.
+    // One withdrawal every 12 hours. The first sample is taken after 100 days, once the totals for
+    // velocity limits have reached their full size.
     let mut sizes = Vec::new();
     for n in 1..=1_000 {
         ledger.wait(43_200);
@@ -116,7 +124,7 @@ fn a_few_bytes_stay_of_a_withdrawal_to_a_new_address() {
         }
     }
     let each = (sizes[1] - sizes[0]) / 800;
-    assert!(each <= 32, "{each} bytes stay of each withdrawal");
+    assert!(each <= 32, "the state retains {each} bytes per withdrawal");
 }
 
 #[test]
@@ -138,6 +146,7 @@ fn a_client_has_at_most_10_000_accounts() {
 #[test]
 fn at_most_10_000_payments_of_a_client_wait_for_approval() {
     let mut ledger = TestLedger::with_officers();
+    // Fill the index directly instead of making 10 000 requests.
     let waiting = (1..=10_000).map(|n| (CLIENT, TransferId(id(8, n))));
     ledger.state.waiting_transfers.extend(waiting);
     let ask = request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange");
@@ -146,7 +155,7 @@ fn at_most_10_000_payments_of_a_client_wait_for_approval() {
     ledger.write(ask).unwrap();
 }
 
-/// Each can have a MiB.
+/// Policy proposals have a lower limit because each can be as large as 1 MiB.
 #[test]
 fn a_user_has_at_most_10_open_proposals_for_a_policy() {
     let mut ledger = TestLedger::with_officers();
@@ -160,6 +169,7 @@ fn a_user_has_at_most_10_open_proposals_for_a_policy() {
 fn a_user_has_at_most_1_000_open_proposals_about_other_things() {
     let mut ledger = TestLedger::with_officers();
     let ask = |ledger: &TestLedger, n| {
+        // The key request from `KINDS`, without its cancellation.
         let (_, _, write) = KINDS[5];
         write(ledger, n).swap_remove(0)
     };
@@ -167,6 +177,7 @@ fn a_user_has_at_most_1_000_open_proposals_about_other_things() {
         ledger.write(ask(&ledger, n)).unwrap();
     }
     ledger.refused(ask(&ledger, 1_001), ErrorCode::CountLimit);
+    // Withdrawals don't count towards this limit, and canceling a proposal frees a slot.
     ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
     ledger
         .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), user: INITIATOR })

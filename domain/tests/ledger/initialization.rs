@@ -1,5 +1,10 @@
-//! The initialization of a log, and governance configurations that are refused. The first entry has the governance configuration, signed by
-//! every approver in it. All later rights follow from it, so it must be consistent from the start.
+//! Tests the genesis entry and the validation of governance configurations.
+//!
+//! The first entry of a log holds the governance configuration, signed by every approver in it. All
+//! later authority derives from it, so it must be consistent from the start.
+//!
+//! Witnesses cosign the log's checkpoints. They are the connected signers plus any outside
+//! witnesses, which check no domain rules.
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
@@ -13,11 +18,13 @@ use strongroom_domain::{
 
 const INITIAL_APPROVERS: [UserId; 4] = [ANN, BEN, CAT, DAN];
 
+/// Asserts that an empty log refuses this genesis with `code`.
 fn refused(initialized: Initialized, code: ErrorCode) {
     TestLedger::empty().refused(Command::Initialize(initialized), code);
 }
 
-/// A governance configuration with one change, signed by everybody, so that only the change is wrong.
+/// Applies `change` to the default configuration and then has all initial approvers sign it, so
+/// that only the change can cause a refusal.
 fn changed(change: impl FnOnce(&mut GovernanceConfig)) -> Initialized {
     let mut text = governance();
     change(&mut text);
@@ -94,7 +101,7 @@ fn an_inconsistent_governance_config_is_refused() {
 
 #[test]
 fn a_key_of_small_order_is_refused() {
-    // The neutral element (RFC 8032 §5.1): a signature under it fits any text.
+    // The identity element (RFC 8032 §5.1): one signature under this key is valid for any message.
     let mut neutral = vec![0; 32];
     neutral[0] = 1;
     refused(changed(|c| c.log_key = Bytes(neutral)), ErrorCode::GovernanceInvalid);
@@ -119,8 +126,9 @@ fn users_need_a_role_for_everything_they_do() {
     assert_eq!(governance.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
 }
 
-/// A signer that cosigns two histories could use its share in both. So two histories may only both
-/// count if as many signers are malicious as it takes to sign.
+/// A signer that cosigns both sides of a fork could use its key share in both. Two conflicting
+/// histories may therefore both be witnessed only if at least the signing threshold of witnesses
+/// equivocate.
 #[test]
 fn two_histories_count_only_if_enough_signers_are_malicious() {
     let governance_with = |signers: usize, outside: usize| {
@@ -136,14 +144,16 @@ fn two_histories_count_only_if_enough_signers_are_malicious() {
             assert_eq!(governance.witnesses(), witnesses);
             for threshold in 1..=signers {
                 let needed = governance.cosignatures(threshold);
+                // The minimum overlap between two sets of `needed` witnesses.
                 let both = 2 * needed - witnesses;
                 let threshold = usize::from(threshold);
                 assert!(needed <= witnesses && both >= threshold);
-                assert!(both <= threshold + 1, "no more witnesses than it takes");
+                assert!(both <= threshold + 1, "more cosignatures are required than necessary");
             }
         }
     }
-    // All three signers of a 2-of-3 key that has no other witnesses; one of four can be lost.
+    // A 2-of-3 key needs all three signers as witnesses. With a fourth witness, one may be
+    // unavailable.
     assert_eq!(governance_with(3, 0).cosignatures(2), 3);
     assert_eq!(governance_with(3, 1).cosignatures(2), 3);
 }
@@ -151,7 +161,8 @@ fn two_histories_count_only_if_enough_signers_are_malicious() {
 /// Outside witnesses check no rules, so their cosignatures alone don't show that an entry is valid.
 #[test]
 fn outside_witnesses_alone_cannot_back_a_receipt() {
-    // Connected signers, outside witnesses, and the cosignatures that a receipt needs.
+    // Each case: connected signers, outside witnesses, and the cosignatures that a receipt
+    // requires.
     for (signers, outside, needed) in [(1, 2, 3), (2, 2, 3), (3, 0, 2), (4, 2, 4)] {
         let mut governance = governance();
         governance.signers.truncate(signers);
@@ -169,11 +180,12 @@ fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
             algorithm: strongroom_domain::governance::WitnessAlgorithm::Ed25519,
             key: public(&witness_key_of(n)),
         };
-        // With the 4 signers, these 59 are one more than the 62 that fit. Seeds from 10 on give keys that nobody has.
+        // 59 outside witnesses and 4 signers exceed the limit of 62 by one. Seeds from 10 up give
+        // unused keys.
         c.witnessing.outside = (10..69).map(outside).collect();
     });
     refused(crowd, ErrorCode::GovernanceInvalid);
-    // Without witnesses every checkpoint would count.
+    // Without witnesses, every checkpoint would count as witnessed.
     let nobody = changed(|c| {
         c.signers.clear();
         c.witnessing.outside.clear();

@@ -1,6 +1,8 @@
-//! Items of collections (ERC-721, ERC-1155): who gets them, who must agree to their payment, and what approvers read.
-//! Each item is an asset, and a client who has it has an account for it. Rules about a collection apply to
-//! all its items.
+//! Tests deposits, withdrawals, approval messages and proofs of reserves for NFTs (ERC-721,
+//! ERC-1155).
+//!
+//! An item is one token ID of a collection. Each item is a separate asset, and the client who holds
+//! it has an account for it. A policy rule for a collection applies to all of its items.
 
 use crate::{
     commands::*,
@@ -25,17 +27,20 @@ fn collection() -> Asset {
     "ethereum-dev/bayc".parse().unwrap()
 }
 
+/// Returns item `number` of the test collection.
 fn ape(number: u32) -> Asset {
     format!("ethereum-dev/bayc#{number}").parse().unwrap()
 }
 
+/// Builds a funded ledger whose policy admits the collection.
 fn admitting() -> TestLedger {
     let mut ledger = TestLedger::funded();
     admit(&mut ledger, "board");
     ledger
 }
 
-/// A quorum admits the collection. Two of a group agree to each payment, and at most two items leave in a day.
+/// Enacts a policy that admits the collection, requires two approvals from `group` for each
+/// withdrawal, and limits withdrawals to two items a day.
 fn admit(ledger: &mut TestLedger, group: &str) {
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc721:{CONTRACT}").parse().unwrap();
@@ -51,6 +56,7 @@ fn admit(ledger: &mut TestLedger, group: &str) {
     });
 }
 
+/// Opens the client's account for `asset`.
 fn open(ledger: &mut TestLedger, asset: Asset) {
     let account = AccountId::derive(CLIENT, asset);
     ledger
@@ -58,6 +64,7 @@ fn open(ledger: &mut TestLedger, asset: Asset) {
         .unwrap();
 }
 
+/// Builds the command that reports deposit `n`, of one unit of `asset`.
 fn see(n: u8, asset: Asset) -> Command {
     let (_, usual) = seen(ETH_WALLET, n, 1);
     let account = AccountId::derive(CLIENT, asset);
@@ -65,7 +72,7 @@ fn see(n: u8, asset: Asset) -> Command {
     Command::SeeDeposit { deposit: DepositId::derive(asset.network(), &seen.place), seen }
 }
 
-/// The client has this item.
+/// Opens the client's account for the item, then records and credits deposit `n` of it.
 fn receive(ledger: &mut TestLedger, n: u8, asset: Asset) {
     open(ledger, asset);
     let command = see(n, asset);
@@ -75,6 +82,7 @@ fn receive(ledger: &mut TestLedger, n: u8, asset: Asset) {
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
+/// Builds the request for transfer `n`, which withdraws the item.
 fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
     let account = AccountId::derive(CLIENT, asset);
     let intent = Intent { account, asset, ..intent(n, ETH_WALLET, 1) };
@@ -91,7 +99,8 @@ fn total(ledger: &TestLedger, asset: Asset) -> u128 {
     ledger.state.accounts[&AccountId::derive(CLIENT, asset)].active().unwrap().total.units()
 }
 
-/// Anybody can make thousands of them and send them all in one transaction.
+/// A spammer can mint thousands of items and send them in one transaction. They must not grow the
+/// log or the state.
 #[test]
 fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
     let mut ledger = admitting();
@@ -100,7 +109,7 @@ fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
         ledger.refused(see(9, ape(number)), ErrorCode::AccountState);
     }
     let after = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
-    assert_eq!(after, before, "neither the log nor a reader of it has grown");
+    assert_eq!(after, before, "neither the log nor the state may grow");
     receive(&mut ledger, 9, ape(7));
     assert_eq!(total(&ledger, ape(7)), 1);
 }
@@ -129,7 +138,7 @@ fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
     assert_eq!((total(&ledger, ape(7)), total(&ledger, ape(8))), (0, 1));
     ledger.refused(pay(&ledger, 2, ape(7)), ErrorCode::AccountOverdraw);
     ledger.execute(pay(&ledger, 3, ape(8))).unwrap();
-    // The third on one day.
+    // A third item on the same day exceeds the collection's velocity limit.
     ledger.execute(pay(&ledger, 4, ape(9))).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(4)].name(), "refused");
 }

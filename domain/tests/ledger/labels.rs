@@ -1,5 +1,7 @@
-//! What wallets, signers, clients and accounts are called, and who may change it. Approvers recognize
-//! wallets and signers by their labels, so only a quorum changes these.
+//! Tests the labels (display names) of wallets, signers, clients and accounts, and who may change
+//! them.
+//!
+//! Approvers recognize wallets and signers by their labels, so renaming either requires a quorum.
 
 use crate::{
     genesis::*,
@@ -18,10 +20,12 @@ use strongroom_domain::{
 
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
 
+/// Builds the command by which a single user sets a label, without a quorum.
 fn change_label(labeled: LabelTarget, text: &str) -> Command {
     Command::ChangeLabel { labeled, label: label(text), user: INITIATOR }
 }
 
+/// Builds the subject of a proposal to change a label by quorum.
 fn rename(labeled: LabelTarget, text: &str) -> Subject {
     Rename { labeled, label: label(text) }.into()
 }
@@ -30,7 +34,7 @@ fn label_of(ledger: &TestLedger, labeled: LabelTarget) -> Option<String> {
     ledger.state.labels.get(labeled).map(ToString::to_string)
 }
 
-/// A wallet whose label a quorum has changed.
+/// Builds a ledger in which a user labeled a wallet and a quorum then renamed it.
 pub(crate) fn renamed() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
@@ -45,7 +49,7 @@ fn one_user_labels_a_wallet_and_a_quorum_renames_it() {
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
     assert!(
         ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap().is_empty(),
-        "a repetition is no news"
+        "setting the same label again records nothing"
     );
     ledger.refused(change_label(WALLET, "Cold storage"), ErrorCode::LabelState);
     assert_eq!(label_of(&renamed(), WALLET).unwrap(), "Payouts in Litecoin");
@@ -84,6 +88,8 @@ fn a_signer_has_the_label_that_its_initial_approvers_signed() {
     TestLedger::empty().refused(twice, ErrorCode::GovernanceInvalid);
 }
 
+/// Renaming must not change the message of an open proposal, which approvers may already have
+/// signed.
 #[test]
 fn an_approval_message_shows_the_labels_of_when_its_proposal_was_opened() {
     let mut ledger = TestLedger::with_officers();

@@ -1,8 +1,12 @@
-//! The institution's own Lightning node: what it may have, with whom it opens channels, and which invoices it pays.
+//! Tests the institution's own Lightning node: its max balance, its channels and the invoices that
+//! it pays.
 //!
-//! No client's bitcoin is ever in a channel. The institution refills the node with its own money, up to
-//! a max balance. A client's deposit over Lightning is covered by bitcoin that the institution has
-//! elsewhere, so it can't take that out.
+//! Client funds are never in a channel. The institution refills the node from its own (house)
+//! account, up to a max balance. A client's Lightning deposit is backed by bitcoin that the
+//! institution holds on chain, and the institution can't withdraw that backing.
+//!
+//! The gate (`strongroom-lightning-gate`) is the service that operates the node and reports its
+//! deposits and balance.
 
 use crate::{
     book_transfers,
@@ -42,18 +46,23 @@ const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
 const HOUSE: AccountId = AccountId(Uuid::from_u128(0xb1));
 /// A client's account.
 const PAYER: AccountId = AccountId(Uuid::from_u128(0xb2));
-/// The Bitcoin wallet.
+/// The on-chain Bitcoin wallet.
 const VAULT: WalletId = WalletId(Uuid::from_u128(0xb3));
+/// The wallet that represents the Lightning node.
 const NODE: WalletId = WalletId(Uuid::from_u128(0xb4));
 const NODE_KEY: KeyId = KeyId(Uuid::from_u128(0xb5));
 
-/// The node's Bitcoin address.
+/// The node's on-chain address, to which refills are paid.
 const FUNDING: &str = "bcrt1qnode";
+/// An allowlisted on-chain destination.
 const EXCHANGE: &str = "bcrt1qexchange";
+/// The only peer with which the policy permits channels.
 const PEER: &str = "03peer";
+/// A channel, identified by its funding outpoint.
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
 const MAX_BALANCE: u128 = 500_000;
-/// The number of a deposit in the highest possible block. Other Lightning deposits are finalized when they are credited.
+/// The number of the deposit that [`arrive`] puts at the maximum block height, so that it stays
+/// revertible. Other Lightning deposits are finalized as soon as they are credited.
 const NEVER_CONFIRMED: u8 = 6;
 
 /// An account's address in a wallet.
@@ -68,13 +77,13 @@ const HOUSE_IN_VAULT: AccountAddress =
     AccountAddress { wallet: VAULT, account: HOUSE, address: "bcrt1qhouse" };
 const PAYER_IN_VAULT: AccountAddress =
     AccountAddress { wallet: VAULT, account: PAYER, address: "bcrt1qpayer" };
-/// The node's own address. What arrives there is the refill by transfer 1.
+/// The node's omnibus address. [`arrive`] treats a deposit there as the refill paid by transfer 1.
 const HOUSE_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: HOUSE, address: "own" };
 const PAYER_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: PAYER, address: "payer" };
 
-/// Accounts and wallets, without addresses. The policy doesn't know the node yet.
+/// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
 fn unruled() -> TestLedger {
     let mut ledger = TestLedger::initialized();
     ledger.make_key(frost_plan(), 0x90);
@@ -93,8 +102,8 @@ fn unruled() -> TestLedger {
     ledger
 }
 
-/// An institution with 1 000 000 of its own and 300 000 of a client, whose node has nothing yet. Anybody can be paid
-/// by an invoice. A channel may cost 1 000, and all channels of a day 2 000.
+/// Builds a ledger with an empty node, and a vault that holds 1 000 000 for the house and 300 000
+/// for the client.
 fn book_with_empty_node() -> TestLedger {
     let mut ledger = unruled();
     rule_the_node(&mut ledger);
@@ -111,6 +120,8 @@ fn book_with_empty_node() -> TestLedger {
     ledger
 }
 
+/// Enacts a policy that sets the node's max balance and lets it pay any invoice. Channel fees are
+/// limited to 1 000 per operation and 2 000 per day.
 fn rule_the_node(ledger: &mut TestLedger) {
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         for (network, to, name) in [
@@ -164,7 +175,7 @@ fn rule_the_node(ledger: &mut TestLedger) {
     });
 }
 
-/// Records deposit `n`.
+/// Records deposit `n` as seen, without crediting it.
 fn arrive(
     ledger: &mut TestLedger,
     n: u8,
@@ -197,6 +208,7 @@ fn receive(
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).map(drop)
 }
 
+/// Builds the intent of transfer `n`, in which `account` pays both the amount and the fee.
 fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> Intent {
     Intent {
         account,
@@ -209,7 +221,8 @@ fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> 
     }
 }
 
-/// A client's payment of 50 000 by an invoice that is valid for so long.
+/// Builds the intent of transfer `n`, in which the client pays an invoice for 50 000 that expires
+/// in `valid_s` seconds. The payment hash is the same for every `n`.
 fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
     let text = "lnbcrt500u1coffee".to_owned();
     let expires_at = ledger.now.plus_seconds(valid_s);
@@ -217,7 +230,8 @@ fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
     Intent { request: Some(request), ..pays(n, PAYER, NODE, "02payee", 50_000) }
 }
 
-/// Opens a channel, or closes one if `to` is a channel.
+/// Builds internal transfer `n`, which opens a channel if `to` is a peer, or closes one if `to` is
+/// a channel.
 fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
     let internal = InternalTransfer {
@@ -236,7 +250,7 @@ fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
-/// Authorizes the first attempt of transfer `n`, with all free UTXOs if the wallet has some.
+/// Authorizes the first attempt of transfer `n`. A UTXO wallet spends all of its free UTXOs.
 fn authorize(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
@@ -251,7 +265,7 @@ fn authorize(ledger: &mut TestLedger, n: u8) {
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
 }
 
-/// Carries out an approved transfer. The network takes 400.
+/// Authorizes, signs and confirms approved transfer `n`, with a network fee of 400.
 fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
     authorize(ledger, n);
     ledger.authorized(n, 1).unwrap();
@@ -259,7 +273,8 @@ fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
     ledger.execute(confirm(n, 1, paid, change)).unwrap();
 }
 
-/// The same institution, which has paid 400 000 to its node.
+/// Extends [`ledger_with_empty_node`] with a refill of 400 000 that is confirmed on chain but not
+/// yet credited to the node.
 fn paid_to_node() -> TestLedger {
     let mut ledger = book_with_empty_node();
     ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
@@ -268,7 +283,7 @@ fn paid_to_node() -> TestLedger {
     ledger
 }
 
-/// The same institution, whose node got the 400 000.
+/// Extends [`paid_to_node`] by crediting the 400 000 to the node.
 fn refilled() -> TestLedger {
     let mut ledger = paid_to_node();
     receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
@@ -276,7 +291,7 @@ fn refilled() -> TestLedger {
     ledger
 }
 
-/// A log in which the node opened a channel, and paid an invoice.
+/// Extends [`refilled`] with an opened channel (transfer 2) and a paid invoice (transfer 3).
 pub(crate) fn paid() -> TestLedger {
     let mut ledger = refilled();
     ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
@@ -295,19 +310,22 @@ fn node_has(ledger: &TestLedger) -> u128 {
     ledger.state.wallets[&NODE].active().unwrap().funds.total(BTC).units()
 }
 
-/// A report of a compromised server about the node, for the property tests.
+/// An action that a compromised server can take against the node, for the property tests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     /// Deposit `n` of this amount is seen, and credited if the flag is set.
     Arrive(u8, u128, bool),
+    /// Deposit `n` is reverted.
     RevertDeposit(u8),
-    /// The client requests a withdrawal on Bitcoin.
+    /// The client requests on-chain withdrawal `n`, of this amount.
     Withdraw(u8, u128),
-    /// The invoice that [`paid`] has confirmed is reverted.
+    /// The invoice payment that [`paid`] confirmed is reverted.
     RevertWithdrawal,
+    /// That payment is confirmed again.
     ConfirmWithdrawal,
 }
 
+/// Generates steps over only three deposit and transfer numbers, so that they often interact.
 pub(crate) fn step() -> impl Strategy<Value = Step> {
     let n = || 4..=NEVER_CONFIRMED;
     prop_oneof![
@@ -320,12 +338,13 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Checks after each step that the node's balance, plus what reverted deposits left unpaid, is within the max balance.
+/// Applies `steps`, asserting after each that the node's balance plus the overdrafts left by
+/// reverted deposits is within the max balance.
 pub(crate) fn run(steps: Vec<Step>) {
     static BOOK: OnceLock<TestLedger> = OnceLock::new();
     let mut ledger = BOOK.get_or_init(paid).clone();
     for step in steps {
-        // Many steps are refused.
+        // Many steps are refused. The invariant must hold either way.
         let _ = match step {
             Step::Arrive(n, amount, true) => receive(&mut ledger, n, PAYER_IN_NODE, amount),
             Step::Arrive(n, amount, false) => {
@@ -365,11 +384,11 @@ fn a_refill_is_our_own_money_and_stays_within_the_max_balance() {
     ledger.execute(rest).unwrap();
 }
 
-/// Otherwise clients' bitcoin would be in channels.
+/// The house balance must cover the node's balance. Otherwise client funds would be in channels.
 #[test]
 fn the_institution_cannot_take_out_what_covers_its_node() {
     let mut ledger = refilled();
-    // With the highest fee, one more than what it has besides the node's 400 000.
+    // Including the max fee of 1 000, this is 1 more than the house has beyond the node's 400 000.
     let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
     ledger.refused(too_much, ErrorCode::OwnNode);
     ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
@@ -388,7 +407,7 @@ fn the_institution_cannot_book_away_what_covers_its_node() {
     );
 }
 
-/// Each of the two alone would be allowed.
+/// Either transfer would be allowed on its own.
 #[test]
 fn two_payments_at_once_count_together() {
     let mut ledger = refilled();
@@ -412,7 +431,8 @@ fn a_refill_counts_from_its_request_until_the_node_has_it() {
     ledger.execute(rest).unwrap();
 }
 
-/// Anybody who controls the server can add a wallet to the log.
+/// A compromised server can create a second Lightning wallet without approval. The limits must
+/// still account for the first.
 #[test]
 fn an_empty_wallet_does_not_hide_what_the_node_has() {
     let mut ledger = refilled();
@@ -429,7 +449,7 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     }
 }
 
-/// Refills arrive there.
+/// Refills arrive at that address, so it must belong to the house account that the policy names.
 #[test]
 fn the_nodes_own_address_belongs_to_the_institution() {
     let mut ledger = unruled();
@@ -446,7 +466,7 @@ fn the_nodes_own_address_belongs_to_the_institution() {
     ledger.execute(first(HOUSE)).unwrap();
 }
 
-/// A rotation can't empty it.
+/// A node is emptied by returning its funds, not by a key rotation.
 #[test]
 fn a_node_is_emptied_by_returning_its_money() {
     let mut ledger = refilled();
@@ -457,7 +477,7 @@ fn a_node_is_emptied_by_returning_its_money() {
     ledger.refused(rotate, ErrorCode::RotationInvalid);
 }
 
-/// A gate can report many at once, before the first is credited.
+/// The gate can report many deposits before the first is credited.
 #[test]
 fn deposits_count_towards_the_max_balance_before_they_are_credited() {
     let mut ledger = refilled();
@@ -467,7 +487,7 @@ fn deposits_count_towards_the_max_balance_before_they_are_credited() {
     receive(&mut ledger, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
-/// Beyond it, only a quorum can credit them.
+/// Funds beyond the max balance can only be credited by a quorum, as a surplus.
 #[test]
 fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     let mut ledger = refilled();
@@ -476,7 +496,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
 
-    // The gate reports one balance, at the wallet's own address.
+    // The gate reports a single balance, at the omnibus address, so the surplus goes to the house.
     let recorded = Amount::new(MAX_BALANCE);
     let chain = Amount::new(MAX_BALANCE + 100_001);
     let address = Some(address("own"));
@@ -514,17 +534,21 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
 }
 
-/// Otherwise a compromised server could invent a deposit, withdraw it on Bitcoin, revert it, and start over.
+/// Otherwise a compromised server could fabricate a deposit, withdraw it on chain, revert it, and
+/// repeat.
 #[test]
 fn a_spent_deposit_cannot_be_reverted_to_make_room() {
     let mut ledger = refilled();
     let deposit = arrive(&mut ledger, NEVER_CONFIRMED, PAYER_IN_NODE, 100_000).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    // Control: the deposit can be reverted while it is unspent.
     ledger.clone().execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
     ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::OwnNode);
 }
 
+/// Reverting a payment restores its amount to the node, so it is refused once deposits have used up
+/// the headroom.
 #[test]
 fn a_reverted_withdrawal_stays_within_the_max_balance() {
     let mut ledger = paid();
@@ -541,7 +565,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
     let right = channel(2, PEER, 100_000);
     for wrong in [
         channel(2, "03stranger", 100_000),
-        // Only humans can pay somebody.
+        // Paying an external address requires approval, so it can't be an internal transfer.
         channel(2, EXCHANGE, 100_000),
         channel(2, PEER, 0),
         channel(2, CHANNEL, 1),
@@ -557,7 +581,8 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
     ] {
         ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::OwnNode);
     }
-    // Otherwise whoever controls the server could pay the peer's invoices.
+    // An internal transfer can't carry an invoice, or a compromised server could pay the peer
+    // without approval.
     let intent = Intent { request: invoiced(&ledger, 2, 3_600).request, ..right.intent.clone() };
     ledger.refused(
         Command::RequestInternalTransfer(InternalRequested { intent, ..right.clone() }),
@@ -570,7 +595,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         let gas_station = policy.gas_station.get_mut(&LIGHTNING).unwrap();
         gas_station.node.as_mut().unwrap().peers.clear();
     });
-    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::OwnNode, "dropped since");
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::OwnNode, "peer removed");
 }
 
 #[test]
@@ -582,7 +607,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
     }
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (998_800, 399_200));
     assert_eq!(total(&ledger, PAYER), 300_000);
-    // Both were authorized to cost 500.
+    // Each was authorized with a fee of 500, which leaves room for one more max fee of 1 000.
     ledger.execute(Command::RequestInternalTransfer(channel(4, PEER, 1_000))).unwrap();
     let above = channel(5, PEER, 1_000);
     ledger.refused(Command::RequestInternalTransfer(above), ErrorCode::Budget);
@@ -590,7 +615,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
     ledger.execute(Command::RequestInternalTransfer(channel(5, PEER, 1_000))).unwrap();
 }
 
-/// It is free again once that transfer has come to nothing.
+/// The invoice can be requested again if that transfer ends without paying it.
 #[test]
 fn an_invoice_belongs_to_one_transfer_at_a_time() {
     let mut ledger = refilled();
@@ -612,6 +637,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     assert!(refusal(&ledger, 4).contains(&transfer(3).to_string()), "also after it was paid");
 }
 
+/// The invoice outlives its pruned transfer, and must still not be paid twice.
 #[test]
 fn a_paid_invoice_is_remembered_until_it_expires() {
     let mut ledger = refilled();
@@ -626,8 +652,8 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
     ledger.refused(again, ErrorCode::PaymentRequest);
 }
 
-/// `chains` checks that its last order is over.
-/// The payment is already signed.
+/// The payment is already signed. The `chains` crate, not the domain, checks that its last
+/// instruction to the gate has expired.
 #[test]
 fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let mut ledger = refilled();
@@ -657,12 +683,12 @@ fn everybody_can_be_paid_by_an_invoice_and_in_no_other_way() {
     let mut ledger = refilled();
     let on_chain = ask(&ledger, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
     ledger.refused(on_chain, ErrorCode::DestinationAllowlist);
-    // The order would open a channel.
+    // Without an invoice, the gate would treat a payment to a node ID as opening a channel.
     let node = ask(&ledger, 2, pays(2, PAYER, NODE, "02payee", 1_000));
     ledger.refused(node, ErrorCode::PaymentRequest);
 }
 
-/// A golden file beside those of `golden.rs`, which have one event of each type.
+/// An additional golden file: `golden.rs` keeps only one event of each type.
 #[test]
 fn the_log_has_an_invoice_as_its_payee_wrote_it() {
     let mut ledger = refilled();
@@ -671,7 +697,8 @@ fn the_log_has_an_invoice_as_its_payee_wrote_it() {
     same_text("transfer.requested-by-invoice.v1.txt", &text);
 }
 
-/// Nobody else can see what it has, so they could never agree.
+/// Observers (independent chain watchers) can't see the node's off-chain state, so they could never
+/// attest it.
 #[test]
 fn observers_are_not_asked_about_our_own_node() {
     let mut ledger = with_observers(paid_to_node());

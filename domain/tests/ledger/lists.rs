@@ -1,6 +1,10 @@
-//! Sanctions lists in the log, and what a hostile server can't do about them. The compliance server
-//! reads the lists, and signs which addresses were added and removed, and when it read them before.
-//! So no change can be left out, and signers refuse to pay if the last reading is too old.
+//! Tests sanctions lists in the log, their effect on withdrawals and deposits, and that a
+//! compromised server can't suppress them.
+//!
+//! The compliance server, a separate service account, fetches each list and signs an update
+//! (`ListRead`) with the added and removed addresses and the time of its previous update. That
+//! chains the updates, so none can be omitted, and signers refuse to sign if the latest is too old.
+//! "Listed" means sanctioned here, not allowlisted.
 
 use crate::{
     commands::seen,
@@ -25,14 +29,15 @@ use strongroom_domain::{
     screening_status,
 };
 
-/// How old a list may be.
+/// The maximum age of a list's latest update, in seconds.
 const FRESH_S: u64 = 3_600;
-/// The client on Litecoin is often paid from here.
+/// The source address of the client's LTC deposits.
 const SENDER: &str = "rltc1qsender";
-/// Where transfers of LTC go.
+/// The destination of LTC withdrawals.
 const DESTINATION: &str = "rltc1qexchange";
 
-/// An institution that needs one list, which names nobody.
+/// Builds a ledger whose policy requires one sanctions list, `own`, which is current and has no
+/// addresses.
 fn book_with_sanctions_list() -> TestLedger {
     let mut ledger = book_with_compliance_server();
     let mut policy = standing_policy(&ledger);
@@ -51,7 +56,8 @@ fn book_with_sanctions_list() -> TestLedger {
     ledger
 }
 
-/// What the compliance server reads now in a file with 100 entries, without its signature.
+/// Builds an unsigned update that follows the latest one and adds `added`, from a file of 100
+/// entries.
 fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
     ListRead {
         list: label("own"),
@@ -70,6 +76,7 @@ fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
     }
 }
 
+/// Signs an update as the compliance server, and returns the command that records it.
 fn signed(read: ListRead) -> Command {
     let signature = sign(&key_of(SERVER.0), &approval_message::list_read(LOG, &read));
     Command::ReadList(ListRead {
@@ -78,13 +85,15 @@ fn signed(read: ListRead) -> Command {
     })
 }
 
-/// Adds addresses to the list.
+/// Records an update that adds `added` to the list, one second later so that it is newer than the
+/// last.
 fn read_list(ledger: &mut TestLedger, added: &[&str]) {
     ledger.wait(1);
     ledger.execute(signed(read(ledger, added))).unwrap();
 }
 
-/// A log in which officers have accepted a file that lacks many entries.
+/// Builds a log in which a list's file shrank from 100 entries to 94. The update is refused until a
+/// compliance quorum accepts the file.
 pub(crate) fn shrunken() -> TestLedger {
     let mut ledger = book_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
@@ -110,7 +119,8 @@ fn a_file_that_lacks_many_entries_needs_two_officers() {
     assert_eq!(ledger.state.lists.addresses(&label("own")).count(), 0);
 }
 
-/// A compromised compliance server can date a file in the future, after which all right ones are older.
+/// A compromised compliance server can postdate a file, after which every genuine file is refused
+/// as older. A compliance quorum can recover from that.
 #[test]
 fn two_officers_can_accept_an_older_file() {
     let mut ledger = book_with_sanctions_list();
@@ -125,7 +135,8 @@ fn two_officers_can_accept_an_older_file() {
     read_list(&mut ledger, &[]);
 }
 
-/// A hostile server shows an entry to the compliance server only, so that signers don't know the address.
+/// A compromised server shows an update only to the compliance server, to hide an address from
+/// signers. The next update refers to the hidden one, so it is refused in the signers' log.
 #[test]
 fn no_entry_about_a_list_can_be_left_out() {
     let mut ledger = book_with_sanctions_list();
@@ -153,7 +164,7 @@ fn nobody_can_ask_to_pay_a_listed_address() {
     ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::DestinationListed);
 }
 
-/// Nobody reads it any more, so it would name its addresses for ever.
+/// Such a list is no longer updated, so it would otherwise block its addresses forever.
 #[test]
 fn a_list_that_the_policy_needs_no_more_forbids_nothing() {
     let mut ledger = book_with_sanctions_list();
@@ -182,10 +193,10 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
         |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
     assert_eq!(held(&ledger), 2);
     ledger.execute(refuse).unwrap();
-    assert_eq!(held(&ledger), 1, "its money is free again");
+    assert_eq!(held(&ledger), 1, "the refused transfer's hold is released");
 }
 
-/// The server could hide the entries about newer lists.
+/// Signers fail closed, because the server could be withholding newer updates.
 #[test]
 fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     let mut ledger = book_with_sanctions_list();
@@ -204,7 +215,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     ledger.wait(60);
     let named = signed(read(&ledger, &[SENDER]));
     let first = ledger.execute(named.clone()).unwrap();
-    assert_eq!((first.len(), ledger.execute(named)), (1, Ok(Vec::new())), "it is repeated");
+    assert_eq!((first.len(), ledger.execute(named)), (1, Ok(Vec::new())), "idempotent");
     ledger.refused(before, ErrorCode::ListInvalid);
     ledger.wait(60);
     let right = read(&ledger, &[]);
@@ -232,7 +243,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     );
 }
 
-/// An entry has limited space.
+/// An entry has limited space, so a large update is split. `rest` counts the changes still to come.
 #[test]
 fn a_list_in_several_entries_is_current_after_the_last_one() {
     let mut ledger = book_with_sanctions_list();
@@ -242,12 +253,13 @@ fn a_list_in_several_entries_is_current_after_the_last_one() {
     ledger.wait(1);
     assert!(!ledger.state.lists.are_current(&rules, ledger.now));
     let named = ledger.state.lists.naming(&address(SENDER), &rules);
-    assert!(named.is_some(), "what is known counts at once");
+    assert!(named.is_some(), "a partial update takes effect immediately");
     read_list(&mut ledger, &[DESTINATION]);
     assert!(ledger.state.lists.are_current(&rules, ledger.now));
 }
 
-/// Sees a deposit with enough confirmations from these source addresses.
+/// Records deposit `n` with enough confirmations, and asserts that it is pending screening. `None`
+/// means that its source addresses are unknown.
 fn arrive(ledger: &mut TestLedger, n: u8, source_addresses: Option<&[&str]>) -> DepositId {
     let (deposit, seen) = seen(LTC_WALLET, n, 5_000);
     let source_addresses = source_addresses
@@ -264,7 +276,7 @@ fn credit(deposit: DepositId) -> Command {
     Command::CreditDeposit { deposit, confirmations: 3 }
 }
 
-/// Whom the deposit is waiting for because of the lists.
+/// Returns the party whose action the deposit's sanctions check awaits, if any.
 fn waits_on(ledger: &TestLedger, deposit: DepositId) -> Option<Party> {
     match screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap()
     {
@@ -292,7 +304,8 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     assert!(is_credited(&ledger, deposit));
 }
 
-/// Anybody can send dust from there. Services take fees for their responses, and a doubtful one would raise an alert.
+/// A sanctioned address can send dust at will. Screening services charge for each response, and an
+/// inconclusive one would raise an alert.
 #[test]
 fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     let mut ledger = book_with_sanctions_list();
@@ -310,8 +323,8 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
 
-/// Two approvals, which clear other deposits, are too few. Crediting this one needs a license or an authority's order,
-/// so the larger quorum that lifts freezes decides.
+/// The two approvals that clear other deposits are not enough. Crediting this one requires a
+/// license or an authority's order, so it takes the larger quorum that lifts freezes.
 #[test]
 fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     let mut ledger = book_with_sanctions_list();
@@ -334,7 +347,8 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     assert!(is_credited(&ledger, deposit));
 }
 
-/// Two officers wanted to return it, and were asked before that.
+/// The sender is sanctioned while the proposal to return the deposit is open, so the final approval
+/// is refused.
 #[test]
 fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     let mut ledger = book_with_sanctions_list();
@@ -349,7 +363,8 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ScreeningInvalid);
 }
 
-/// Officers need the responses to decide about it.
+/// The other checks still run, because compliance officers need their results to decide on the
+/// deposit.
 #[test]
 fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
     let mut ledger = book_with_sanctions_list();

@@ -1,7 +1,8 @@
-//! Measures how long a policy takes to evaluate a transfer, by the number of its rules and of earlier payments. The
-//! time must not grow with history. For comparison, a naive sum over the same history does grow.
+//! Benchmarks `Policy::evaluate` against the number of rules and of earlier transfers. Evaluation
+//! time must not grow with the history. A naive sum over the same history, which does grow, serves
+//! as the baseline.
 //!
-//! `STRONGROOM_BENCH_PAST` limits the history (default 1000000), for a quick look whether it runs.
+//! Set `STRONGROOM_BENCH_PAST` to cap the history size (default 1000000) for a quick smoke test.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "a benchmark reports on its standard output")]
@@ -30,9 +31,11 @@ use uuid::Uuid;
 
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 const WINDOW_S: u64 = 86_400;
-/// Between two payments of the history, in microseconds: a million of them are about 12 days.
+/// The interval between earlier transfers, in microseconds. A million of them span about 12 days.
 const STEP: u64 = 1_000_000;
+/// The rule counts to measure.
 const RULES: [usize; 2] = [1, 1_000];
+/// The history sizes to measure.
 const PAST: [u64; 3] = [1, 1_000, 1_000_000];
 
 fn id(n: u64) -> Uuid {
@@ -43,7 +46,7 @@ fn label(text: &str) -> Label {
     Label::try_from(text.to_owned()).unwrap()
 }
 
-/// Rules of four kinds in turn. The first is a limit over a day.
+/// A policy whose rules cycle through four kinds, starting with a 24-hour velocity limit.
 fn policy(rules: usize) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX >> 1) };
     let effect = |n: usize| match n % 4 {
@@ -79,6 +82,7 @@ fn policy(rules: usize) -> Policy {
     }
 }
 
+/// A transfer to evaluate, with the state that the policy reads.
 struct TestTransfer {
     usage: Usage,
     /// The same history as a list, for the naive sum.
@@ -92,6 +96,7 @@ struct TestTransfer {
 }
 
 impl TestTransfer {
+    /// Creates a transfer that follows `past` earlier ones.
     fn new(past: u64) -> Self {
         let intent = Intent {
             transfer: TransferId(id(u64::MAX)),
@@ -126,7 +131,7 @@ impl TestTransfer {
                 amount: intent.amount,
                 value: None,
             });
-            // What is final is the usual case.
+            // Most of a real history is finalized.
             usage.settle(TransferId(id(n)));
             list.push((after(n), 100));
         }
@@ -147,6 +152,7 @@ impl TestTransfer {
         }
     }
 
+    /// Evaluates `policy`, and returns the number of verdicts.
     fn ask(&self, policy: &Policy) -> usize {
         let decision = policy.evaluate(&PolicyInput {
             intent: &self.intent,
@@ -169,13 +175,14 @@ impl TestTransfer {
         decision.verdicts.len()
     }
 
-    /// Adds up every payment within the window, as a limit would have to without sums by the hour.
+    /// Sums every transfer in the window, as a velocity limit would have to without hourly buckets.
     fn naive(&self) -> u128 {
         let after = self.at.micros() - WINDOW_S * 1_000_000;
         self.list.iter().filter(|(time, _)| time.micros() > after).map(|(_, amount)| amount).sum()
     }
 }
 
+/// The history sizes, capped by `STRONGROOM_BENCH_PAST`.
 fn past() -> impl Iterator<Item = u64> {
     let max = std::env::var("STRONGROOM_BENCH_PAST").ok().map(|max| max.parse().unwrap());
     PAST.into_iter().filter(move |past| max.is_none_or(|max: u64| *past <= max))
@@ -197,7 +204,7 @@ fn asking(c: &mut Criterion) {
     group.finish();
 }
 
-/// The fastest of several rounds, per call.
+/// The time per call in the fastest of 20 rounds.
 fn fastest(mut call: impl FnMut()) -> Duration {
     let rounds = (0..20).map(|_| {
         let begin = Instant::now();
@@ -209,7 +216,7 @@ fn fastest(mut call: impl FnMut()) -> Duration {
     rounds.min().unwrap()
 }
 
-/// The same in one table, as ratios to one payment before: what a reader wants to know.
+/// Prints a summary table, with each time relative to that for a history of one transfer.
 fn ratios(_: &mut Criterion) {
     println!("rules  past      evaluate   ratio   naive sum   ratio");
     for rules in RULES {

@@ -1,5 +1,6 @@
-//! Measures for how long a proof of reserves holds the command bus: when it is opened, and while the server copies
-//! the next part of all balances. Nothing else of a proof needs the bus's lock for long.
+//! Measures how long a proof of reserves blocks all other commands by holding the command bus's
+//! lock: once to open its epoch, and once for each chunk of balances that the server copies. No
+//! other step holds the lock for long.
 //!
 //! Run `cargo bench -p strongroom-domain --bench reserves`.
 
@@ -18,13 +19,13 @@ use uuid::Uuid;
 
 const ACCOUNTS: [u32; 3] = [1_000, 100_000, 1_000_000];
 const ROUNDS: u32 = 5;
-/// How many accounts the server copies at a time.
+/// The number of accounts that the server copies at a time.
 const PART: usize = 10_000;
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
-/// Any odd number with many digits. Ids of accounts are in no order.
+/// A large odd multiplier, which scatters the account IDs so that they aren't sequential.
 const SCATTER: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
-/// As many accounts, each with a balance.
+/// A state with `accounts` funded accounts.
 fn state(accounts: u32) -> State {
     let mut state = State::default();
     for n in 1..=accounts {
@@ -43,7 +44,8 @@ fn state(accounts: u32) -> State {
     state
 }
 
-/// How long it takes to open an epoch, and to copy the slowest part. The shortest of several rounds.
+/// Returns the time to open an epoch and the time to copy the slowest chunk, each as the minimum
+/// over [`ROUNDS`] rounds.
 fn held(state: &mut State) -> (Duration, Duration) {
     let rounds = (1..=ROUNDS).map(|epoch| {
         let opened = ReservesEvent::from(reserves::Opened { epoch, proposal: None });
@@ -62,6 +64,7 @@ fn held(state: &mut State) -> (Duration, Duration) {
     (opening.into_iter().min().unwrap(), copying.into_iter().min().unwrap())
 }
 
+/// Copies all balances, and returns the time that the slowest chunk took.
 fn slowest_part(state: &State) -> Duration {
     let mut claims = Claims::default();
     let mut last = None;

@@ -30,7 +30,7 @@ pub fn approval_message(state: &State, proposal: ProposalId, who: UserId, vote: 
     }
 }
 
-/// `who`'s signed vote.
+/// Casts `who`'s signed vote.
 pub fn vote(state: &State, proposal: ProposalId, who: UserId, vote: Vote) -> Command {
     let key = key_of(who.0);
     let evidence = evidence(&key, &approval_message(state, proposal, who, vote));
@@ -91,7 +91,7 @@ pub fn reach_signer(log: LogId, signer: SignerId, at: Timestamp) -> Command {
     Command::ReachSigner { signer, report }
 }
 
-/// A plain withdrawal, whose account also pays the fee.
+/// A plain withdrawal, whose source account also pays the fee.
 pub fn withdrawal_intent(
     transfer: TransferId,
     account: AccountId,

@@ -1,4 +1,9 @@
-//! Signs and cosigns checkpoints (C2SP tlog-checkpoint) of a test log.
+//! Signs and cosigns checkpoints (C2SP tlog-checkpoint) of a test log, and builds consistency
+//! proofs between them.
+//!
+//! A checkpoint commits to the log's size and Merkle root. Witnesses (connected signers and
+//! external services) cosign it, which lets a signer detect a forked log. All keys here are
+//! deterministic.
 
 use crate::names::{clock, key_of, signer, witness_key_of};
 use strongroom_domain::{
@@ -61,6 +66,7 @@ pub fn external_witness(n: usize, algorithm: WitnessAlgorithm) -> OutsideWitness
     OutsideWitness { name, algorithm, key }
 }
 
+/// Derives an external witness's private key from its name.
 fn external_witness_key(name: &str, algorithm: WitnessAlgorithm) -> WitnessKey {
     let seed = Digest::sha256(name.as_bytes()).0;
     let name = KeyName::new(name).unwrap();
@@ -89,6 +95,7 @@ pub fn externally_cosigned(
 
 /// Proves that the tree over `entries` extends the tree over the first `old` of them (RFC 6962).
 pub fn consistency_proof(entries: &[RawEntry], old: u64) -> Vec<Digest> {
+    // A tile holds up to 256 hashes. At level `L`, each is the root over 256^L entries.
     let with_hashes = |tile: Tile| {
         let subtrees = entries.chunks(256_usize.pow(tile.level.into()));
         let first = usize::try_from(tile.index).unwrap() * 256;

@@ -1,8 +1,9 @@
-//! Commands of users, nodes and signers, with the usual values filled in. `n` is the number of a
-//! transfer or deposit.
+//! Ready-made commands for the standard fixture, with placeholder keys, addresses and transactions.
+//! `n` numbers a transfer or deposit, and `wallet` is [`LTC_WALLET`] or [`ETH_WALLET`].
 //!
-//! Many tests count on these fees: a transfer may cost 1 000, and an attempt 500. The network takes 400,
-//! or 300 if the transaction fails on its chain.
+//! Many tests depend on these fees, in base units: a transfer's max fee is 1 000, and an attempt
+//! (one transaction for the transfer) is authorized with 500. The actual fee is 400, or 300 if the
+//! transaction fails on chain.
 
 use crate::{builders, names::*};
 use strongroom_domain::{
@@ -14,17 +15,20 @@ use strongroom_domain::{
     wallet::{AddressDerived, OutPoint, Utxo},
 };
 
+/// The ceremony plan for [`FROST_KEY`]: 2 of signers 1 to 3.
 pub fn frost_plan() -> CeremonyPlan {
     let participants = vec![signer(1), signer(2), signer(3)];
     let protocol = Protocol::FrostSecp256k1Tr;
     CeremonyPlan { key: FROST_KEY, protocol, threshold: 2, participants }
 }
 
+/// The ceremony plan for [`TOKEN_KEY`]: a single HSM (PKCS#11) key, held by signer 4.
 pub fn token_plan() -> CeremonyPlan {
     let participants = vec![signer(4)];
     CeremonyPlan { key: TOKEN_KEY, protocol: Protocol::Pkcs11Secp256k1, threshold: 1, participants }
 }
 
+/// Publishes `signer`'s placeholder package for the first DKG round.
 pub fn round_one(key: KeyId, signer: SignerId) -> Command {
     let package = Bytes(signer.0.as_bytes().to_vec());
     let published = RoundPublished { signer, epoch: 1, round: 1, package };
@@ -36,19 +40,23 @@ pub fn confirmation(key: KeyId, participant: SignerId) -> Command {
     confirmation_of(key, participant, Bytes(vec![2; 33]))
 }
 
-/// The same, for this public key.
+/// Like [`confirmation`], for the given public key.
 pub fn confirmation_of(key: KeyId, participant: SignerId, public_key: Bytes) -> Command {
     builders::confirm_key(LOG, key, participant, public_key, Bytes(vec![7; 4]))
 }
 
+/// The client's deposit address in [`LTC_WALLET`].
 pub fn ltc_address() -> Address {
     address("rltc1qclient")
 }
 
+/// The client's deposit address in [`ETH_WALLET`].
 pub fn eth_address() -> Address {
     address("0xClient")
 }
 
+/// Records a derived address. A deposit address is assigned to the client's account for that
+/// wallet.
 pub fn derive(wallet: WalletId, address: Address, branch: Branch, index: u32) -> Command {
     let account = match branch {
         Branch::Deposit if wallet == LTC_WALLET => Some(LTC_ACCOUNT),
@@ -59,6 +67,8 @@ pub fn derive(wallet: WalletId, address: Address, branch: Branch, index: u32) ->
     Command::DeriveAddress { wallet, derived: AddressDerived { address, path, account } }
 }
 
+/// A transaction ID made of the byte `n`. Deposit `n` uses `txid(n)`, and transfer `n` uses
+/// `txid(0x80 + n)`.
 pub fn txid(n: u8) -> Txid {
     Digest([n; 32]).to_string().into()
 }
@@ -93,10 +103,12 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     )
 }
 
+/// The block at height `n`.
 pub fn block(n: u8) -> BlockRef {
     BlockRef { height: u64::from(n), hash: Digest([n; 32]).to_string().into() }
 }
 
+/// The intent of withdrawal `n`, from the client's account to an allowlisted exchange.
 pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     let (account, asset, to) = if wallet == LTC_WALLET {
         (LTC_ACCOUNT, LTC, "rltc1qexchange")
@@ -106,6 +118,8 @@ pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     builders::withdrawal_intent(transfer(n), account, wallet, asset, address(to), amount, 1_000)
 }
 
+/// An attempt with the wallet's key. It names signers 1 and 3 for [`LTC_WALLET`], and otherwise
+/// signer 4.
 pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorized {
     let (key, signers) = if wallet == LTC_WALLET {
         (FROST_KEY, vec![signer(1), signer(3)])
@@ -116,15 +130,19 @@ pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorized {
     AttemptAuthorized { attempt, unsigned, fee: Amount::new(500), key, signers }
 }
 
+/// Records the signed transaction of an attempt of transfer `n`.
 pub fn signed(n: u8, attempt: u32) -> Command {
     let signed = AttemptSigned { attempt, raw: Bytes(vec![n; 8]), transaction: txid(0x80 + n) };
     Command::RecordSigned { transfer: transfer(n), signed }
 }
 
+/// Records that an attempt of transfer `n` was broadcast.
 pub fn broadcast(n: u8, attempt: u32) -> Command {
     Command::RecordBroadcast { transfer: transfer(n), attempt }
 }
 
+/// Confirms an attempt of transfer `n` in block `n`, optionally with a change output of that
+/// amount.
 pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command {
     let paid = Amount::new(paid);
     let fee = Amount::new(400);
@@ -140,20 +158,25 @@ pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change: change.collect() }
 }
 
+/// Fails transfer `n` without abstentions, which suffices only before its first attempt. See also
+/// [`TestLedger::fail`](crate::TestLedger::fail).
 pub fn fail(n: u8) -> Command {
     fail_with(n, Vec::new())
 }
 
+/// Fails transfer `n` with these abstentions.
 pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
     let reason = "no signer responds".to_owned();
     Command::FailTransfer { transfer: transfer(n), reason, abstentions }
 }
 
-/// `participant`'s abstention from a transfer, signed with its identity key.
+/// `participant`'s signed promise that it has not signed transfer `n` and never will.
 pub fn abstention(n: u8, participant: SignerId) -> transfer::Abstention {
     builders::abstention(LOG, transfer(n), participant)
 }
 
+/// Records that an attempt of transfer `n` was included in a block but failed, like a reverted EVM
+/// transaction.
 pub fn fail_on_chain(n: u8, attempt: u32) -> Command {
     Command::FailTransferOnChain {
         transfer: transfer(n),

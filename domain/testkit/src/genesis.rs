@@ -53,7 +53,8 @@ pub fn policy_for(
     Policy { destinations, rules, confirmations, ..policy() }
 }
 
-/// The policy of [`governance`], which has placeholder addresses.
+/// The policy of [`governance`]: two `board` approvals per withdrawal, and one placeholder address
+/// per network on the allowlist.
 pub fn policy() -> Policy {
     let up_to = |asset, max| {
         RuleEffect::Tiers(Tiers {
@@ -93,7 +94,7 @@ pub fn policy() -> Policy {
     }
 }
 
-/// A user, with a key if they approve or decide about screenings.
+/// A user. Approvers and compliance officers get their [`key_of`] as an approval key.
 pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
@@ -107,7 +108,8 @@ pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     }
 }
 
-/// A group that decides everything, with so many approvals.
+/// Requires this many approvals from `group` for every governance decision, except that there is no
+/// compliance quorum.
 pub fn quorums(approvals: u8, group: &str) -> GovernanceQuorums {
     let quorum = || quorum(approvals, group);
     GovernanceQuorums {
@@ -120,12 +122,13 @@ pub fn quorums(approvals: u8, group: &str) -> GovernanceQuorums {
     }
 }
 
-/// The link of a connected signer that cosigns with this key.
+/// The connectivity of an online signer that cosigns checkpoints with this key.
 pub fn link(witness: &SigningKey) -> SignerConnectivity {
     SignerConnectivity::Connected { witness_key: public(witness) }
 }
 
-/// Enrolls the simulated [`signer`] `n`. Its identity and witness keys are real, but not its sealing key.
+/// The enrollment of the simulated [`signer`] `n`. Its identity and witness keys are real, but its
+/// sealing key is a placeholder.
 pub fn simulated_signer(n: u8) -> Enrollment {
     Enrollment {
         id: signer(n),

@@ -1,5 +1,8 @@
-//! A larger institution, which also has an officer and somebody of compliance. Its policy has time
-//! locks, cooling-off and prices.
+//! A larger fixture, [`TestLedger::with_officers`], which adds a security officer and a compliance
+//! officer. Its policy has a time lock, a cooling-off period for new destinations and a price
+//! source.
+//!
+//! Also builds price quotes and reconciliation discrepancies for it.
 
 use crate::{TestLedger, commands::block, genesis::*, names::*};
 use ed25519_dalek::SigningKey;
@@ -21,15 +24,18 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Payments of LTC above this amount have a time lock.
+/// LTC withdrawals above this many base units are time-locked.
 pub const WAITS_ABOVE: u128 = 100_000;
-/// The time lock.
+/// The length of the time lock, in seconds.
 pub const WAITS_S: u64 = 600;
 
+/// The signing key of the policy's price source.
 pub fn price_key() -> SigningKey {
     key_of(Uuid::from_u128(0x70))
 }
 
+/// Requires two `treasury` approvals, an hour of cooling-off for new destinations, and a time lock
+/// above [`WAITS_ABOVE`].
 pub fn policy_with_delays() -> Policy {
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(WAITS_ABOVE) });
     let fee = |asset| RuleEffect::MaxFee(MaxFee { asset, max: Amount::new(10_000) });
@@ -54,6 +60,8 @@ pub fn policy_with_delays() -> Policy {
     }
 }
 
+/// Like [`governance`], with [`OLA`], [`COM`] and [`policy_with_delays`]. All four approvers are in
+/// the group `treasury`.
 pub fn governance_with_officers() -> GovernanceConfig {
     let treasury: &[&str] = &["treasury"];
     GovernanceConfig {
@@ -75,18 +83,19 @@ pub fn governance_with_officers() -> GovernanceConfig {
 }
 
 impl TestLedger {
-    /// The larger institution, with wallets, accounts and money.
+    /// Like [`Self::funded`], under [`governance_with_officers`].
     pub fn with_officers() -> Self {
         Self::new(governance_with_officers()).create_wallets().fund()
     }
 }
 
-/// A placeholder, for texts that aren't signed yet.
+/// A placeholder signature, for building a value whose message must be rendered before it can be
+/// signed.
 pub fn no_signature() -> Bytes {
     Bytes(vec![7; 64])
 }
 
-/// A log with every event that officers, the price source and reconciliation can cause.
+/// A log with every event that security officers, the price source and reconciliation can cause.
 pub fn stopped_and_released() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
@@ -131,13 +140,13 @@ pub fn stopped_and_released() -> TestLedger {
     ledger
 }
 
-/// Asks for the name of an account's client.
+/// Records a request to look up the name of an account's client.
 pub fn name_requested(user: UserId, account: AccountId, reason: &str) -> Command {
     let requested = NameRequested { user, reason: reason.to_owned() };
     Command::RequestName { account, requested }
 }
 
-/// A price, signed by the policy's source.
+/// A price of LTC in US cents, signed by the policy's price source.
 pub fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     let minor_units = Amount::new(minor_units);
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
@@ -146,7 +155,7 @@ pub fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     Quoted { asset, currency, minor_units, at, signature }
 }
 
-/// A discrepancy: the chain has `chain`, and the log 10.
+/// Discrepancy `n` in [`LTC_WALLET`]: the on-chain balance is `chain`, and the ledger's is 10.
 pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
     let ledger = Amount::new(10);
     let chain = Amount::new(chain);
@@ -164,7 +173,7 @@ pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
     }
 }
 
-/// A discrepancy: the wallet on Ethereum has `more` on its chain than in the log.
+/// Discrepancy `n` in [`ETH_WALLET`]: the on-chain balance exceeds the ledger's by `more`.
 pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DiscrepancyFound {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
     let recorded = balance.balance_in(ETH).amount;

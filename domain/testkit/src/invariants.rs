@@ -1,4 +1,5 @@
-//! What must hold after every honest entry: the ledger balances, and the state's indexes match its aggregates.
+//! Invariants that [`TestLedger`] checks after every honest entry: the double-entry ledger
+//! balances, the state's indexes match its aggregates, and no funds are reserved twice.
 
 use crate::TestLedger;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,7 @@ use strongroom_domain::{
 };
 
 impl TestLedger {
-    /// Checks that debits equal credits after every event.
+    /// Applies an event's postings to the running balances, and checks that debits equal credits.
     pub(crate) fn balance(&mut self, stream: Stream, event: &Event) {
         let entries = match event {
             Event::Account(AccountEvent::Posted(posted)) => &posted.entries,
@@ -20,18 +21,20 @@ impl TestLedger {
         };
         for entry in entries {
             let amount = i128::try_from(entry.amount.units()).unwrap();
-            assert!(amount > 0, "an entry of nothing in {stream}");
+            assert!(amount > 0, "a zero-amount entry in {stream}");
             *self.balances.entry(entry.debit).or_default() += amount;
             *self.balances.entry(entry.credit).or_default() -= amount;
         }
         assert_eq!(self.balances.values().sum::<i128>(), 0, "debits equal credits");
     }
 
-    /// Returns debits less credits.
+    /// Returns an account's debits minus its credits.
     pub fn debit_balance(&self, account: LedgerAccount) -> i128 {
         self.balances.get(&account).copied().unwrap_or_default()
     }
 
+    /// Recomputes the state's totals and indexes from its aggregates, and checks that they match.
+    /// Also checks wallet reservations and maker-checker.
     pub(crate) fn check_totals(&self) {
         let mut owed = AssetAmounts::new();
         let mut holders = BTreeMap::<_, u32>::new();
@@ -50,7 +53,7 @@ impl TestLedger {
             assert_eq!(
                 self.debit_balance(LedgerAccount::Client(*id)),
                 -total,
-                "the claim is what was credited"
+                "the balance matches the postings"
             );
             let overdraft = i128::try_from(active_account.overdraft.units()).unwrap();
             assert_eq!(self.debit_balance(LedgerAccount::Overdraft(*id)), overdraft);
@@ -58,9 +61,9 @@ impl TestLedger {
             let item = active_account.asset.item();
             *holders.entry(client).or_default() += 1;
             let is_listed = self.state.item_accounts.contains(&(client, *id));
-            assert_eq!(is_listed, item.is_some(), "exactly the accounts in items are listed");
+            assert_eq!(is_listed, item.is_some(), "the index lists exactly the NFT accounts");
         }
-        assert_eq!(self.state.account_holders, holders, "how many accounts each client has");
+        assert_eq!(self.state.account_holders, holders, "the number of accounts per client");
         let mut waiting = BTreeSet::new();
         for (id, transfer) in &self.state.transfers {
             if ["pending-screening", "awaiting-approval"].contains(&transfer.name()) {
@@ -68,7 +71,7 @@ impl TestLedger {
                 waiting.extend(client.map(|client| (client, *id)));
             }
         }
-        assert_eq!(self.state.waiting_transfers, waiting, "which transfers wait");
+        assert_eq!(self.state.waiting_transfers, waiting, "the index of waiting transfers");
         let mut open = BTreeSet::new();
         for (id, proposal) in &self.state.proposals {
             let opened = proposal.votes().map(|votes| &votes.opened);
@@ -77,25 +80,26 @@ impl TestLedger {
                 opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.initiator, *id)),
             );
         }
-        assert_eq!(self.state.open_proposals, open, "which proposals each user has open");
+        assert_eq!(self.state.open_proposals, open, "the index of open proposals");
         owed.retain(|_, sum| !sum.is_zero());
-        assert_eq!(self.state.reserves.owed(), owed, "the totals are the sums of all claims");
+        assert_eq!(self.state.reserves.owed(), owed, "liabilities equal client balances");
         for wallet in self.state.wallets.values() {
             check_reserved_once(wallet.active().unwrap());
         }
         for proposal in self.state.proposals.values() {
             if let Some(votes) = proposal.votes() {
                 let has_rejected = |user| votes.rejections.contains_key(user);
-                assert!(!votes.approvals.keys().any(has_rejected), "somebody voted twice");
+                assert!(!votes.approvals.keys().any(has_rejected), "a user voted twice");
                 assert!(
                     !votes.approvals.contains_key(&votes.opened.initiator),
-                    "the initiator counted"
+                    "the initiator approved their own proposal"
                 );
             }
         }
     }
 }
 
+/// Checks that no UTXO or nonce is reserved twice, and that the wallet's cached totals are correct.
 fn check_reserved_once(ActiveWallet { network, funds, .. }: &ActiveWallet) {
     match funds {
         Funds::Utxos(utxos) => {

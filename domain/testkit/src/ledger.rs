@@ -1,4 +1,8 @@
-//! [`TestLedger`]: an event log in memory, with the state that follows from it.
+//! [`TestLedger`]: an in-memory event log and the state derived from it, plus helpers to encode and
+//! decode entries.
+//!
+//! A *verifier* is any reader of the log, such as a signer or an auditor, that decides each
+//! recorded command again and rejects the entry if the events differ.
 
 use crate::{builders, genesis::genesis_command};
 use std::collections::BTreeMap;
@@ -16,8 +20,10 @@ use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 
 const DEFAULT_ACTOR: &str = "somebody";
 
-/// Audits the logs of these tests, which have placeholders instead of real addresses and transactions.
+/// Verifies entries without the content checks in `chains`, which placeholder addresses and
+/// transactions would fail.
 pub trait WithoutContentCheck {
+    /// Verifies and applies the next entry.
     fn extend(&mut self, recorded: &RecordedEntry) -> Result<(), Violation>;
 }
 
@@ -46,10 +52,11 @@ pub struct TestLedger {
     pub now: Timestamp,
     /// How far the clock advances before each executed command, in microseconds. Zero by default.
     pub tick_us: u64,
-    /// The actor that new entries name.
+    /// The actor recorded in new entries.
     pub actor: &'static str,
-    /// Debits minus credits.
+    /// Debits minus credits, per ledger account.
     pub(crate) balances: BTreeMap<LedgerAccount, i128>,
+    /// Whether entries are verified and invariants checked. Cleared by the first forced entry.
     is_honest: bool,
 }
 
@@ -196,13 +203,14 @@ impl TestLedger {
         }
     }
 
-    /// Tests whether readers accept an entry with these events.
+    /// Returns whether a verifier would accept an entry with this command and these events. Appends
+    /// nothing.
     pub fn forge(&self, command: &Command, events: &[(Stream, Event)]) -> Result<(), Violation> {
         let forged = entry(self.state.head, self.now, command, events);
         self.audited.clone().extend(&forged)
     }
 
-    /// Lets time pass in the log.
+    /// Advances the ledger's clock.
     pub fn wait(&mut self, seconds: u64) {
         self.now = self.now.plus_seconds(seconds);
     }

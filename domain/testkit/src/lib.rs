@@ -1,4 +1,9 @@
-//! The in-process fixture for the tests of all crates. Tests that need real processes use the sandbox instead.
+//! The in-process fixture for the tests of all crates. Tests that need real processes use the
+//! sandbox instead.
+//!
+//! Start from [`TestLedger`], an in-memory event log; [`TestLedger::funded`] comes with keys,
+//! wallets and deposits. [`names`] has the well-known IDs, [`genesis`] the configurations, and
+//! [`commands`] and [`builders`] the commands to execute.
 
 #![allow(
     clippy::unwrap_used,

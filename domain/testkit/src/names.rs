@@ -11,16 +11,18 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Only makes requests.
+/// A user who only initiates requests.
 pub const INITIATOR: UserId = UserId(Uuid::from_u128(1));
-/// Makes requests and approves.
+/// An approver who is also an initiator.
 pub const ANN: UserId = UserId(Uuid::from_u128(2));
-/// Approves.
+/// The second approver. Most tests reach a quorum with [`ANN`] and him.
 pub const BEN: UserId = UserId(Uuid::from_u128(3));
-/// Approves.
+/// The third approver.
 pub const CAT: UserId = UserId(Uuid::from_u128(4));
-/// An approver in no group, whom no policy asks.
+/// An approver who is in no group in the basic configuration, and in `treasury` in the one with
+/// officers.
 pub const DAN: UserId = UserId(Uuid::from_u128(5));
+/// The auditor.
 pub const AUDITOR: UserId = UserId(Uuid::from_u128(6));
 /// The security officer.
 pub const OLA: UserId = UserId(Uuid::from_u128(7));
@@ -32,18 +34,29 @@ pub const KEY_CUSTODIANS: [UserId; 2] =
 /// The administrator.
 pub const ADA: UserId = UserId(Uuid::from_u128(9));
 
+/// The native asset of Litecoin regtest, the fixture's UTXO network.
 pub const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
+/// The native asset of the Ethereum dev chain, the fixture's account-based network.
 pub const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 
+/// [`CLIENT`]'s account in [`LTC`].
 pub const LTC_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x20));
+/// [`CLIENT`]'s account in [`ETH`].
 pub const ETH_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x21));
+/// The Litecoin wallet, which signs with [`FROST_KEY`].
 pub const LTC_WALLET: WalletId = WalletId(Uuid::from_u128(0x30));
+/// The Ethereum wallet, which signs with [`TOKEN_KEY`].
 pub const ETH_WALLET: WalletId = WalletId(Uuid::from_u128(0x31));
+/// A 2-of-3 threshold key.
 pub const FROST_KEY: KeyId = KeyId(Uuid::from_u128(0x40));
+/// A key in a single HSM (a PKCS#11 token).
 pub const TOKEN_KEY: KeyId = KeyId(Uuid::from_u128(0x41));
+/// The client who owns both accounts.
 pub const CLIENT: ClientId = ClientId(Uuid::from_u128(0x50));
+/// The ID of the fixture's log.
 pub const LOG: LogId = LogId(Uuid::from_u128(0x60));
 
+/// The ID of transfer `n`.
 pub fn transfer(n: u8) -> TransferId {
     TransferId(Uuid::from_u128(0x100 + u128::from(n)))
 }
@@ -53,27 +66,32 @@ pub fn transfer_proposal(n: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x200 + u128::from(n)))
 }
 
+/// The ID of signer `n`. The standard configuration enrolls signers 1 to 4.
 pub fn signer(n: u8) -> SignerId {
     SignerId(Uuid::from_u128(0x300 + u128::from(n)))
 }
 
-/// The key of a user or a signer, derived from its id.
+/// The private key of a user or signer, derived from its ID.
 pub fn key_of(id: Uuid) -> SigningKey {
     SigningKey::from_bytes(&Digest::sha256(id.as_bytes()).0)
 }
 
+/// The encoded public key.
 pub fn public(key: &SigningKey) -> Bytes {
     Bytes(key.verifying_key().to_bytes().to_vec())
 }
 
+/// An Ed25519 signature over `text`.
 pub fn sign(key: &SigningKey, text: &str) -> Bytes {
     Bytes(key.sign(text.as_bytes()).to_bytes().to_vec())
 }
 
+/// Parses an address. The domain doesn't check network formats, so placeholders work.
 pub fn address(text: &str) -> Address {
     text.parse().unwrap()
 }
 
+/// Parses a label.
 pub fn label(text: &str) -> Label {
     Label::try_from(text.to_owned()).unwrap()
 }

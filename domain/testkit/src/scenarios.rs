@@ -15,12 +15,13 @@ use strongroom_domain::{
 };
 
 impl TestLedger {
-    /// Only a genesis entry.
+    /// A log with only the genesis entry of [`governance`].
     pub fn initialized() -> Self {
         Self::new(governance())
     }
 
-    /// A certificate to go on from the last entry, signed by `who`.
+    /// A certificate for rollback `number`, signed by `who`. It resumes from the current head, and
+    /// abandons a fictitious head nine entries later.
     pub fn certificate(&self, number: u32, who: &[UserId]) -> LogRolledBack {
         let from = self.state.head;
         let abandoned = Head {
@@ -30,11 +31,13 @@ impl TestLedger {
         builders::rollback_certificate(Rollback { log: LOG, number, abandoned, from }, who)
     }
 
-    /// Two keys, with wallets, accounts and addresses, but no money.
+    /// Two keys, with wallets, accounts and addresses, but no funds.
     pub fn with_wallets() -> Self {
         Self::initialized().create_wallets()
     }
 
+    /// Adds [`LTC_WALLET`] and [`ETH_WALLET`], each with its key, a client account and a deposit
+    /// address.
     pub fn create_wallets(mut self) -> Self {
         let ledger = &mut self;
         ledger.make_key(frost_plan(), 0x90);
@@ -69,6 +72,7 @@ impl TestLedger {
         Self::with_wallets().fund()
     }
 
+    /// Credits deposits 1 to 3, of 600 000 each, to both wallets.
     pub fn fund(mut self) -> Self {
         for n in 1..=3 {
             for wallet in [LTC_WALLET, ETH_WALLET] {
@@ -78,7 +82,8 @@ impl TestLedger {
         self
     }
 
-    /// 600 000 in the wallet and the account of [`ETH_WALLET`], on another network with ECDSA.
+    /// A ledger with a single wallet on another ECDSA `network`, holding a deposit of 600 000. It
+    /// reuses the IDs [`ETH_WALLET`] and [`ETH_ACCOUNT`].
     pub fn on(network: Network) -> Self {
         let asset = network.native_asset();
         let to = allowlisted(network, address("0xExchange"), "exchange");
@@ -113,7 +118,8 @@ impl TestLedger {
         ledger
     }
 
-    /// Carries out the whole ceremony of a key.
+    /// Runs a whole key ceremony, from the proposal with this ID to a placeholder proof of
+    /// possession.
     pub fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
         let proposal = ProposalId(uuid::Uuid::from_u128(proposal));
         let initiator = INITIATOR;
@@ -143,7 +149,7 @@ impl TestLedger {
         deposit
     }
 
-    /// The request for transfer `n`.
+    /// The command that requests withdrawal `n`, in the wallet's native asset.
     pub fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
         let expires_at = self.in_an_hour();
         let usual = intent(n, wallet, amount);
@@ -158,18 +164,20 @@ impl TestLedger {
         }
     }
 
-    /// Requests transfer `n`, which two users approve.
+    /// Requests transfer `n`, and approves it as [`ANN`] and [`BEN`].
     pub fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.execute(self.request(n, wallet, amount)).unwrap();
         self.approve(transfer_proposal(n), &[ANN, BEN]);
     }
 
-    /// The failure of transfer `n`, with the abstention of every signer that an attempt named.
+    /// The command that fails transfer `n`, with an abstention (a promise never to sign) from every
+    /// signer that its attempts named.
     pub fn fail(&self, n: u8) -> Command {
         fail_with(n, builders::abstentions(&self.state, transfer(n)))
     }
 
-    /// An attempt that spends free funds.
+    /// The command that authorizes an attempt of transfer `n`. It spends the transfer's
+    /// reservation, or else the first free UTXO or nonce.
     pub fn attempt(&self, n: u8, attempt: u32) -> Command {
         let transfer = transfer(n);
         let request = self.state.transfers.get(&transfer).and_then(|transfer| transfer.request());
@@ -178,7 +186,7 @@ impl TestLedger {
         Command::AuthorizeAttempt { transfer, attempt: attempt_of(wallet, attempt), spends }
     }
 
-    /// As [`Self::approve_transfer`], with a first attempt.
+    /// Like [`Self::approve_transfer`], and also authorizes the first attempt.
     pub fn start_signing(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.approve_transfer(n, wallet, amount);
         self.execute(self.attempt(n, 1)).unwrap();
@@ -189,6 +197,8 @@ impl TestLedger {
         self.audited.authorized(transfer(n), attempt, self.now).map(drop)
     }
 
+    /// The command that proposes a multisig key with this many external cosigners, in addition to
+    /// the signers in `plan`.
     pub fn ask_multisig(&self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) -> Command {
         let cosigners: Vec<_> = (0..cosigners)
             .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
@@ -198,7 +208,8 @@ impl TestLedger {
         Command::RequestKey { proposal, plan, cosigners, initiator, expires_at }
     }
 
-    /// Carries out the ceremony of a multisig key. It has proven nothing yet.
+    /// Runs the ceremony of a multisig key. The key can't hold funds until [`Self::prove_multisig`]
+    /// is called.
     pub fn make_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
         let key = plan.key;
         let signers = plan.participants.clone();
@@ -213,7 +224,8 @@ impl TestLedger {
         }
     }
 
-    /// Lets every cosigner of a multisig key prove that it can sign.
+    /// Records a placeholder proof of possession for every cosigner of a multisig key, and then for
+    /// the key.
     pub fn prove_multisig(&mut self, key: KeyId) {
         let active = self.state.keys[&key].active().unwrap();
         let cosigners = active.participants.len() + active.cosigners.len();

@@ -1,4 +1,10 @@
-//! Tests of the whole ledger: decisions, state and audit together, with real keys and signatures.
+//! Integration tests of the domain crate: `decide`, the state and log verification together, with
+//! real keys and signatures but placeholder addresses and transactions.
+//!
+//! Each module covers one feature. Most tests drive a `TestLedger`, the in-memory event log from
+//! `strongroom_domain_testkit`, which also verifies each entry as a signer would. The testkit's
+//! modules are imported here so that tests can reach them as `crate::ledger`, `crate::names` and so
+//! on.
 
 #![allow(
     clippy::unwrap_used,
@@ -7,7 +13,7 @@
     clippy::wildcard_enum_match_arm,
     clippy::needless_pass_by_value,
     clippy::too_many_lines,
-    reason = "tests: a panic is how they speak, and their commands are made on the spot"
+    reason = "tests report failures by panicking, and build their commands inline"
 )]
 
 mod approval_messages;
@@ -67,7 +73,8 @@ mod waiting;
 use proptest::test_runner::{Config, RngSeed};
 use strongroom_domain_testkit::{commands, genesis, institution, ledger, names, repetitions};
 
-/// Uses the same cases in every run, unless PROPTEST_RNG_SEED is set.
+/// Returns a proptest configuration with a fixed seed, so that every run tries the same cases. Set
+/// `PROPTEST_RNG_SEED` to override it.
 fn fixed(cases: u32) -> Config {
     let chosen = std::env::var_os("PROPTEST_RNG_SEED").is_some();
     let default = Config::default();

@@ -1,8 +1,9 @@
-//! Max balances of wallets: what is above one goes to a colder wallet, which refills a wallet that runs low.
+//! Tests rebalancing between wallet tiers: a wallet's excess goes to a colder wallet, which refills
+//! it when it runs low.
 //!
-//! A `max-balance` rule has three amounts. A wallet with more than `max` gives away all but `keep`, and nobody
-//! need approve that. Below `low`, the server asks for a refill up to `keep`, which a quorum must
-//! approve. `WALLET` is the colder wallet.
+//! A `max-balance` rule has three amounts. Above `max`, the server moves everything beyond `keep`
+//! to the colder wallet, without approval. Below `low`, it requests a refill up to `keep`, which a
+//! quorum must approve. Here `LTC_WALLET` is the hot wallet and `WALLET` the colder one.
 
 use crate::{
     commands::*,
@@ -27,10 +28,11 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// The key of [`WALLET`]. It must equal the key ID that `tiers::wallet` uses.
 const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
-/// A hot wallet with three UTXOs of 600 000, and a cold one with one of 2 000 000. The hot one has this
-/// max balance.
+/// Builds a ledger with a hot wallet (three UTXOs of 600 000) under this `max-balance` rule, and a
+/// cold wallet (one UTXO of 2 000 000) that may only pay the institution's own wallets.
 fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = institution(&[], |governance| {
         let first_signer = governance.signers[0].clone();
@@ -61,7 +63,7 @@ fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
         for (id, scope, effect) in [
             ("max-balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
             ("only-ours", only(WALLET), RuleEffect::OwnWallets),
-            // What stays ours needs no screening.
+            // No test satisfies this rule, which shows that internal transfers need no screening.
             ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, effect });
@@ -76,6 +78,7 @@ fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     ledger
 }
 
+/// Returns the wallet's LTC that no transfer has reserved.
 fn free(ledger: &TestLedger, wallet: strongroom_domain::WalletId) -> u128 {
     ledger.state.wallets[&wallet].active().unwrap().funds.free(LTC).units()
 }
@@ -84,7 +87,8 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-/// The internal transfer of this amount to the cold wallet, out of so many UTXOs.
+/// Builds internal transfer `n`, which moves `amount` to the cold wallet by spending the hot
+/// wallet's first `utxos` free UTXOs.
 fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> InternalRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { subtract_fee: true, destination: address("rltc1qcold"), ..usual };
@@ -124,10 +128,11 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     else {
         unreachable!()
     };
-    // Outputs are in the order of their amounts.
+    // Outputs are sorted by amount, so the change comes first.
     change[0].outpoint.vout = 0;
     let confirmed = Confirmed { fee: Amount::new(500), vout: 1, ..confirmed };
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
+    // It confirms, is reverted by a reorg, and confirms again.
     for step in [confirm.clone(), Command::RevertTransfer { transfer }, confirm] {
         ledger.execute(step).unwrap();
     }
@@ -136,14 +141,15 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     let arrived = |utxo: &&Utxo| utxo.path.branch == Branch::Change;
     let arrived = wallet.funds.utxos().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
-    // A compromised server that goes on can't empty the wallet.
+    // The wallet is now below `max`, so a compromised server can't drain it with further transfers.
     ledger.refused(
         Command::RequestInternalTransfer(excess(&ledger, 2, 100_000, 1)),
         ErrorCode::InternalTransfer,
     );
 }
 
-/// A false cancellation would leave a surplus in the cold wallet.
+/// Observers (independent chain watchers) are required only for the cold wallet here. They must
+/// still attest the cancellation, because a false one would leave a surplus in that wallet.
 #[test]
 fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
@@ -160,7 +166,7 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
     ledger.refused(stuck::canceled(1, 2, 800, Vec::new()), ErrorCode::ObserversMissing);
 }
 
-/// Each of the two moves alone would leave enough.
+/// Either transfer on its own would leave at least `keep`.
 #[test]
 fn a_compromised_server_cannot_empty_a_wallet_with_parallel_moves() {
     let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
@@ -174,7 +180,8 @@ fn a_compromised_server_cannot_empty_a_wallet_with_parallel_moves() {
     ledger.refused(Command::RequestInternalTransfer(second), ErrorCode::InternalTransfer);
 }
 
-/// Asks for 1 200 000 out of the cold wallet, or something else after `change`.
+/// Builds the request for refill `n`, of 1 200 000 from the cold wallet, after applying `change` to
+/// its intent.
 fn refill(ledger: &TestLedger, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
     let usual = Intent { wallet: WALLET, ..intent(n, LTC_WALLET, 1_200_000) };
     let mut intent = Intent { destination: address("rltc1qchange"), ..usual };
@@ -185,14 +192,14 @@ fn refill(ledger: &TestLedger, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
     Command::RequestRefill { intent, to, proposal, expires_at }
 }
 
-/// A log in which the server has asked for a refill.
+/// Builds a log with a refill that is requested but not yet approved, for the golden files.
 pub(crate) fn refilled() -> TestLedger {
     let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     ledger
 }
 
-/// Lets the quorum approve refill `n`, and builds its transaction.
+/// Approves refill `n` by quorum, and authorizes its first attempt.
 fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     let wallet = ledger.state.wallets[&WALLET].active().unwrap();
@@ -202,7 +209,8 @@ fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.execute(Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }).unwrap();
 }
 
-/// An attacker may have got the hot wallet's key while custodians were on their way.
+/// The hot wallet's key may be compromised while a refill waits for its offline signing session.
+/// Quarantining the key blocks both authorized and new refills.
 #[test]
 fn a_wallet_whose_key_is_quarantined_gets_nothing() {
     let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
@@ -218,7 +226,8 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
     before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalTransfer);
 }
 
-/// The cold wallet pays nobody else.
+/// The cold wallet refuses ordinary withdrawals. A refill must go to the hot wallet's change
+/// address, and is refused while another is pending or once the wallet is no longer low.
 #[test]
 fn a_quorum_refills_a_wallet_that_runs_low() {
     let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
@@ -249,7 +258,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     ledger.refused(refill(&ledger, 4, &|_| ()), ErrorCode::InternalTransfer);
 }
 
-/// On networks with UTXOs it can't, because a token moves with the coins beside it.
+/// On UTXO networks it can't, because a token moves together with the native asset in its UTXO.
 #[test]
 fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     let mut ledger = TestLedger::initialized();

@@ -1,5 +1,8 @@
-//! Properties of the approval message of every kind of proposal: no string can add a line or hide in one, and no two
-//! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
+//! Tests that approval messages, the texts that approvers read and sign, can't mislead them.
+//!
+//! For every kind of proposal, no string can inject a line or a hidden character, and no two
+//! proposals render the same message. Proposals are altered after they are opened, so these
+//! properties don't rely on input validation.
 
 use crate::{
     approval_messages::users_changes, calls, fixed, forgery::changes, genesis::*,
@@ -23,7 +26,8 @@ struct Sample {
     id: ProposalId,
 }
 
-/// One proposal for each shape of message that the test histories produce.
+/// One proposal for each shape of message in the test histories. A shape is the set of line
+/// prefixes (10 characters each).
 static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
     let mut logs = histories();
     logs.extend([screenings::cleared_by_officers().history, calls::called().history]);
@@ -55,11 +59,12 @@ static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
     samples
 });
 
-/// Renders a proposal's message, optionally with another subject in its place.
+/// Renders a proposal's approval message, with `subject` in place of its own if given.
 fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
     let mut votes = state.proposals[&id].votes().unwrap().clone();
     if let Some(subject) = subject {
-        // Opening a proposal copies its delay, and the message shows the copy.
+        // The message shows the delay that was copied from the subject when the proposal opened, so
+        // update the copy too.
         if let Subject::Transfer(transfer) = &subject {
             votes.opened.delay_s = transfer.delay_s;
         }
@@ -78,7 +83,8 @@ fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
     serde_json::from_str(json).ok()
 }
 
-/// Every other value that differs from this one in a single field, with the field's path.
+/// Returns valid mutations of `value` that each differ from it in one field, with that field's
+/// path.
 fn variants<T: Serialize + DeserializeOwned + PartialEq>(value: &T) -> Vec<(String, T)> {
     let changed = changes(&serde_json::to_value(value).unwrap(), "").into_iter();
     let parsed = changed.filter_map(|(path, json)| Some((path, parse(&json.to_string())?)));
@@ -103,25 +109,28 @@ impl Sample {
         &self.state.proposals[&self.id].votes().unwrap().opened.subject
     }
 
-    /// The strings of the proposal, and of the rest of the state, that its message shows.
+    /// Returns the strings in the state, including the proposal's own, that appear in the message.
     fn shown_strings(&self) -> Vec<String> {
         let text = message(&self.state, self.id, None);
         let mut strings = BTreeSet::new();
         collect_strings(&serde_json::to_value(&self.state).unwrap(), &mut strings);
-        // Nothing but a UUID parses as an id, and trying each of them would take most of the time.
+        // Skip IDs: they only accept UUIDs, and trying each one would dominate the run time.
         let is_shown =
             |string: &String| text.contains(string) && string.parse::<uuid::Uuid>().is_err();
         strings.into_iter().filter(is_shown).collect()
     }
 
-    /// Puts `hostile` wherever the state has `honest`. Returns whether its types accept that.
+    /// Replaces `honest` with `hostile` throughout the state, and asserts that the message gains no
+    /// lines, hidden characters or overlong lines. Returns `false` if the state's types reject
+    /// `hostile`.
     fn check_injection(&self, honest: &str, hostile: &str) -> bool {
         let json = serde_json::to_string(&self.state).unwrap();
         let [honest, hostile] = [honest, hostile].map(|text| Value::from(text).to_string());
         let Some(state) = parse::<State>(&json.replace(&honest, &hostile)) else { return false };
         let before = message(&self.state, self.id, None);
         let after = message(&state, self.id, None);
-        // An altered string can break a reference within the state, and then lines are left out.
+        // Fewer lines are acceptable: the replacement can break a reference within the state, which
+        // omits lines.
         assert!(after.lines().count() <= before.lines().count(), "{honest} added lines:\n{after}");
         assert!(!after.chars().any(|c| c != '\n' && is_hidden(c)), "{honest}:\n{after:?}");
         assert!(after.lines().all(|line| line.len() < 5_000), "{honest} floods the screen");
@@ -137,6 +146,7 @@ fn the_samples_have_every_kind_of_proposal() {
 
 #[test]
 fn no_field_can_add_a_line() {
+    // Line breaks, a terminal escape, a right-to-left override and a fake payment line.
     let hostile = "\n\r\u{1b}[2J\u{202e}\u{2028}PAY           1 BTC\n".repeat(200);
     let mut accepted = 0;
     for sample in SAMPLES.iter() {
@@ -158,7 +168,8 @@ proptest! {
     }
 }
 
-/// Both messages name the same entry of the log, so its hash can't be what tells them apart.
+/// All variants refer to the same log entry, so the entry's hash can't be what distinguishes their
+/// messages.
 #[test]
 fn two_different_proposals_never_render_the_same_message() {
     let mut unshown = BTreeSet::new();
@@ -177,7 +188,8 @@ fn two_different_proposals_never_render_the_same_message() {
     assert!(unshown.is_empty(), "approvers can't see {unshown:#?}");
 }
 
-/// The message also has the policy's hash, but no approver can read a change from that.
+/// The message also includes the policy's hash, but an approver can't tell from a hash what
+/// changed.
 #[test]
 fn every_change_to_a_policy_is_shown_in_words() {
     for sample in SAMPLES.iter() {
@@ -193,7 +205,8 @@ fn every_change_to_a_policy_is_shown_in_words() {
     }
 }
 
-/// A policy with which anybody can be paid, and large withdrawals to them wait.
+/// Returns a policy that allowlists any address under the label `clients`, and delays large
+/// withdrawals to that label.
 fn paying_anybody() -> Policy {
     let mut policy = policy();
     policy.destinations.push(destination(Address::ANY, "clients"));
@@ -208,7 +221,8 @@ fn destination(at: &str, name: &str) -> Destination {
     Destination { network, address: address(at), label: label(name), calls: Vec::new() }
 }
 
-/// The new sentences of all parts that differ.
+/// Applies `change` to [`wildcard_policy`], and returns `name: new text` for each part that
+/// approvers would see as added or changed.
 fn shown_after(change: impl FnOnce(&mut Policy)) -> Vec<String> {
     let mut next = paying_anybody();
     change(&mut next);
@@ -216,6 +230,7 @@ fn shown_after(change: impl FnOnce(&mut Policy)) -> Vec<String> {
     differences.filter_map(|part| Some(format!("{}: {}", part.name, part.after?))).collect()
 }
 
+/// The label mimics the wording of a threshold, so it must be rendered in quotes.
 #[test]
 fn a_label_cannot_imitate_the_rest_of_a_scope() {
     let words = "clients; only above 1.00000000 LTC (100000000 litoshi) of litecoin-regtest/ltc";
@@ -231,6 +246,8 @@ fn a_label_cannot_imitate_the_rest_of_a_scope() {
     );
 }
 
+/// A separately allowlisted address no longer falls under the wildcard's rules, and approvers must
+/// be told so.
 #[test]
 fn a_destination_shows_which_rules_it_escapes() {
     let shown = shown_after(|policy| policy.destinations.push(destination("rltc1qnew", "new")));
@@ -251,6 +268,8 @@ fn a_rule_for_allowlisted_destinations_shows_whom_it_selects() {
     assert!(has_line("may pay rltc1qnew", "selected by rules large-waits"), "{shown:?}");
 }
 
+/// Replacing the literal address `anybody` with the wildcard must show up as a removal and an
+/// addition.
 #[test]
 fn an_address_cannot_pass_for_the_wildcard() {
     let mut old = policy();

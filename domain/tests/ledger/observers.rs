@@ -1,7 +1,12 @@
-//! Observers must agree with what the server says of a chain wherever a lie would bring it money.
+//! Tests that observers must attest the server's claims about a chain wherever a false claim could
+//! be used to steal funds.
 //!
-//! Each such place has a [`Waiting`], and all of them pass the same suite. The institutions here have three
-//! observers, and their policies require two.
+//! An observer is a service account that watches the chain through its own nodes and signs
+//! attestations of facts, such as a deposit or that a transfer is unpaid. Except for proofs of
+//! reserves, a quorum of compliance officers can confirm a fact instead.
+//!
+//! Each step that needs attestations has a [`Waiting`] fixture, and they share one suite,
+//! [`check_requires_attestations`]. The fixtures enroll three observers and require two.
 
 use crate::{
     commands::*,
@@ -45,11 +50,11 @@ use uuid::Uuid;
 pub(crate) const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
 pub(crate) const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
 const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
-/// The number of the proposal that needs observers.
+/// The number of the proposal that is blocked until observers attest.
 const STEP_PROPOSAL: u128 = 0xe1;
-/// The number of the proposal by which compliance officers stand in for observers.
+/// The number of the proposal by which compliance officers confirm a fact in place of observers.
 const OFFICERS_PROPOSAL: u128 = 0xe2;
-/// The number of any other proposal of a test.
+/// The number of any other proposal in a test.
 const OTHER_PROPOSAL: u128 = 0xe3;
 
 fn service_account(id: UserId, roles: &[Role]) -> ServiceAccount {
@@ -63,6 +68,7 @@ fn service_account(id: UserId, roles: &[Role]) -> ServiceAccount {
     }
 }
 
+/// Builds a policy rule that requires attestations from this many observers.
 fn observer_rule(id: &str, observers: u8) -> PolicyRule {
     rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
 }
@@ -72,7 +78,8 @@ pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
     with_observers_in(ledger, Scope::default())
 }
 
-/// Enrolls three observers, and requires two of them in this scope. Compliance officers can stand in for them.
+/// Enrolls three observers, and requires two of them within `scope`. Also adds a compliance officer
+/// and quorum if missing, so that they can confirm facts instead.
 pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
         change(
@@ -95,12 +102,13 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
     ledger
 }
 
-/// The larger institution, with money and with observers.
+/// Returns [`TestLedger::with_officers`] with observers required everywhere.
 fn observed_book() -> TestLedger {
     with_observers(TestLedger::with_officers())
 }
 
-/// Returns the text that an observer signs about facts of this book, as if it were the log with this id.
+/// Returns the message that an observer signs to attest `facts` as `ledger` records them, for the
+/// log with ID `log`.
 fn attestation_text(
     ledger: &TestLedger,
     log: LogId,
@@ -112,10 +120,12 @@ fn attestation_text(
     approval_message::attestation(log, signed, &contents)
 }
 
+/// Returns signature metadata with a placeholder for the signature itself.
 fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
     ServiceAccountSignature { service_account: observer, at, signature: no_signature() }
 }
 
+/// Signs an attestation with an explicit log ID and metadata, so that tests can falsify either.
 fn sign_facts(
     ledger: &TestLedger,
     log: LogId,
@@ -130,25 +140,26 @@ fn sign_facts(
     }
 }
 
-/// Returns an observer's signed message that its nodes show the same as this book.
+/// Returns the observer's signed attestation that its nodes confirm `facts` as `ledger` records
+/// them.
 fn attestation(ledger: &TestLedger, observer: UserId, facts: &[AttestedFact]) -> Attestation {
     sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
 
-/// Lets each observer sign the fact.
+/// Records an attestation of `fact` from each observer.
 pub(crate) fn agree(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
     for observer in observers {
         ledger.execute(Command::Observe(attestation(ledger, *observer, &[fact]))).unwrap();
     }
 }
 
-/// Returns the proposal that compliance officers stand in for observers.
+/// Builds the proposal for compliance officers to confirm `fact` in place of observers.
 fn ask_to_confirm(ledger: &TestLedger, fact: AttestedFact) -> Command {
     let content = fact_content(&ledger.state, fact).unwrap();
     ask_by_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
-/// Returns the facts about which the state remembers an agreement.
+/// Returns the facts for which the state holds attestations.
 fn agreed_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
     ledger.state.reconciliation.attestations.facts().collect()
 }
@@ -169,18 +180,18 @@ fn credit(deposit: DepositId) -> Command {
     Command::CreditDeposit { deposit, confirmations: 3 }
 }
 
-/// Reports that a deposit has enough confirmations. Returns the name of its state afterwards.
+/// Reports that a deposit has enough confirmations, and returns the name of its resulting state.
 fn try_to_credit(ledger: &mut TestLedger, deposit: DepositId) -> &'static str {
     ledger.execute(credit(deposit)).unwrap();
     ledger.state.deposits[&deposit].name()
 }
 
-/// The fact that no attempt of transfer 1 up to this one can pay.
+/// Returns the fact that no attempt of transfer 1, up to and including `attempt`, can pay.
 fn unpaid(attempt: u32) -> AttestedFact {
     AttestedFact::Unpaid { transfer: transfer(1), attempt }
 }
 
-/// A log in which only the agreement of observers is missing for the next step.
+/// A ledger in which `step` is blocked only by missing attestations of `fact`.
 #[derive(Clone)]
 struct Waiting {
     ledger: TestLedger,
@@ -193,7 +204,7 @@ impl Waiting {
         agree(&mut self.ledger, self.fact, observers);
     }
 
-    /// Checks that the step is refused, or records nothing.
+    /// Asserts that the step is refused for lack of attestations, or records nothing.
     #[track_caller]
     fn still_waits(&mut self) {
         match self.ledger.execute(self.step.clone()) {
@@ -202,7 +213,7 @@ impl Waiting {
         }
     }
 
-    /// Checks that the step is recorded, with the approvals of its quorum if it is a proposal.
+    /// Asserts that the step is recorded. If it is a proposal, also has a quorum approve it.
     #[track_caller]
     fn goes_on(&mut self) {
         assert!(!self.ledger.execute(self.step.clone()).unwrap().is_empty());
@@ -212,16 +223,18 @@ impl Waiting {
     }
 }
 
-/// Runs the whole suite, and returns the log in which two observers have let the step happen.
+/// Runs the shared suite, and returns the ledger in which the step proceeded after two
+/// attestations.
 fn check_must_agree(waiting: Waiting) -> TestLedger {
     check_removed_observer(waiting.clone());
     check_officers(waiting.clone());
     let ledger = check_two_observers(waiting);
-    assert_eq!(agreed_facts(&ledger), [], "the step uses the agreements up");
+    assert_eq!(agreed_facts(&ledger), [], "the step consumes the attestations");
     ledger
 }
 
-/// Checks that neither none, nor one, nor the same one twice is enough, and that a third isn't recorded.
+/// Checks that the step needs two distinct observers, and that a third attestation isn't recorded.
+/// Returns the ledger after the step.
 fn check_two_observers(mut waiting: Waiting) -> TestLedger {
     for (observer, missing) in [(FIRST, 2), (FIRST, 1), (SECOND, 1)] {
         assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), missing);
@@ -234,7 +247,8 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
     waiting.ledger
 }
 
-/// Checks that a removed observer counts neither with what it signed before, nor with what it signs later.
+/// Checks that a removed observer's earlier attestation stops counting, and that it can't attest
+/// again.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
     change(
@@ -250,7 +264,7 @@ fn check_removed_observer(mut waiting: Waiting) {
     waiting.goes_on();
 }
 
-/// Checks that a whole quorum of compliance officers replaces all observers.
+/// Checks that a full quorum of compliance officers, but not a partial one, replaces the observers.
 fn check_officers(mut waiting: Waiting) {
     waiting.ledger.execute(ask_to_confirm(&waiting.ledger, waiting.fact)).unwrap();
     for officer in [ANN, BEN] {
@@ -261,7 +275,7 @@ fn check_officers(mut waiting: Waiting) {
     assert_eq!(agreed_facts(&waiting.ledger), []);
 }
 
-/// A deposit with enough confirmations.
+/// A deposit that has enough confirmations and is about to be credited.
 fn waiting_deposit() -> Waiting {
     let mut ledger = observed_book();
     let deposit = see(&mut ledger, ether_deposit());
@@ -273,7 +287,7 @@ fn id_of_waiting_deposit() -> DepositId {
     seen(ETH_WALLET, 9, 5_000).0
 }
 
-/// Records that the wallet on Ethereum has more on its chain than in the log, after block 9.
+/// Records a surplus of `units` in the Ethereum wallet, as of block 9.
 fn find_surplus(ledger: &mut TestLedger, units: u128) -> DiscrepancyId {
     let report = surplus(ledger, 1, units);
     let discrepancy = report.discrepancy;
@@ -281,7 +295,7 @@ fn find_surplus(ledger: &mut TestLedger, units: u128) -> DiscrepancyId {
     discrepancy
 }
 
-/// A surplus that a quorum wants to credit.
+/// A surplus whose crediting is about to be proposed.
 fn waiting_discrepancy(mut ledger: TestLedger, units: u128) -> Waiting {
     let discrepancy = find_surplus(&mut ledger, units);
     let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(units) }.into();
@@ -289,21 +303,22 @@ fn waiting_discrepancy(mut ledger: TestLedger, units: u128) -> Waiting {
     Waiting { ledger, fact: AttestedFact::Discrepancy(discrepancy), step }
 }
 
-/// A signed payment that the server calls failed.
+/// A signed withdrawal that the server is about to report as failed on chain.
 fn waiting_failure(mut ledger: TestLedger) -> Waiting {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
     Waiting { ledger, fact: unpaid(1), step: fail_on_chain(1, 1) }
 }
 
-/// An institution on Tron, with the first attempt of a payment. The server may hide its signature.
+/// Builds a ledger on Tron with one authorized attempt of a withdrawal. The log has no signature
+/// for it, but the server could be hiding one.
 fn attempted_on_tron() -> TestLedger {
     let mut ledger = with_observers(TestLedger::on(Network::TRON));
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger
 }
 
-/// A wallet in a proof of reserves, whose key's signature the server wants to record.
+/// A wallet in an open proof of reserves, whose proof of possession the server is about to record.
 fn waiting_reserve() -> Waiting {
     let wallet = ETH_WALLET;
     let step = Command::ProveReserves(Proven { epoch: 1, wallet, signature: "smp7".to_owned() });
@@ -325,7 +340,7 @@ fn must_agree_before_a_deposit_is_credited() {
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
-/// A deposit that compliance officers want to return to its sender.
+/// A deposit that compliance officers are about to hold for return to its sender.
 fn waiting_return() -> Waiting {
     let waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
@@ -377,7 +392,8 @@ fn must_agree_before_a_payment_fails_on_its_chain() {
     assert_eq!(transfer_state(&ledger), "failed");
 }
 
-/// A payment that the server calls confirmed, and wants everybody to forget.
+/// A withdrawal that the server has reported as confirmed and is about to finalize, after which it
+/// can be pruned.
 fn waiting_settlement(ledger: TestLedger) -> Waiting {
     let mut ledger = waiting_failure(ledger).ledger;
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
@@ -391,7 +407,9 @@ fn must_agree_before_a_payment_is_finalized() {
     assert!(!ledger.state.open_transfers.contains(&transfer(1)));
 }
 
-/// A payment that is falsely called confirmed leaves its money on the chain, where it looks like a surplus.
+/// A withdrawal falsely reported as confirmed leaves its funds on chain, where they look like a
+/// surplus. Until the withdrawal is attested, the surplus therefore has no content that observers
+/// could sign.
 #[test]
 fn a_surplus_waits_until_payments_from_there_are_observed() {
     let mut waiting = waiting_settlement(observed_book());
@@ -413,17 +431,18 @@ fn a_payment_that_is_undone_during_a_proof_voids_its_wallet() {
     assert_eq!(fact_content(&ledger.state, fact), None);
 }
 
+/// Tron has no account nonce to make attempts mutually exclusive, so two attempts could both pay.
 #[test]
 fn must_agree_before_the_next_attempt_on_tron() {
     let ledger = attempted_on_tron();
     let step = ledger.attempt(1, 2);
     let mut retried = check_must_agree(Waiting { ledger, fact: unpaid(1), step });
     assert_eq!(retried.authorized(1, 2), Ok(()));
-    // The observers have said nothing about the second attempt.
+    // The attestations covered only the first attempt, so a third needs new ones.
     retried.refused(retried.attempt(1, 3), ErrorCode::ObserversMissing);
 }
 
-/// Compliance officers can't stand in here, because outsiders rely on the proof.
+/// Compliance officers can't replace observers here, because external parties rely on the proof.
 #[test]
 fn must_agree_before_a_wallet_counts_as_reserves() {
     let mut waiting = waiting_reserve();
@@ -438,7 +457,7 @@ fn must_agree_before_a_wallet_counts_as_reserves() {
     assert_eq!(missing_observers(&ledger.state, other_wallet), 2);
 }
 
-/// Another signer is asked for the same transaction, which can't pay twice.
+/// Retrying the same unsigned transaction, for example with another signer, can't pay twice.
 #[test]
 fn the_same_bytes_on_tron_need_no_observers() {
     let mut ledger = attempted_on_tron();
@@ -450,7 +469,8 @@ fn the_same_bytes_on_tron_need_no_observers() {
     assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
-/// A hostile server shows the observer a log with the real deposit, and signers one with a false one.
+/// A compromised server equivocates: it shows the observer a log with the real deposit, and the
+/// signers one with a forged deposit.
 #[test]
 fn a_signature_fits_no_other_deposit_with_the_same_id() {
     let ledger = observed_book();
@@ -479,7 +499,7 @@ fn a_signature_fits_no_other_surplus_with_the_same_id() {
     waiting_discrepancy(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
-/// A hostile server hides a deposit from the observer, to whom its money then looks like a surplus.
+/// A compromised server hides a deposit from the observer, which then sees its funds as a surplus.
 #[test]
 fn a_signature_fits_no_surplus_that_a_deposit_explains() {
     let Waiting { mut ledger, fact, .. } = waiting_discrepancy(observed_book(), 5_000);
@@ -490,7 +510,8 @@ fn a_signature_fits_no_surplus_that_a_deposit_explains() {
     ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
-/// The proof still counts the deposit, but observers compare the chain with today's log.
+/// The proof still counts the reverted deposit, whereas observers compare the chain with the
+/// current log.
 #[test]
 fn a_signature_fits_no_reserves_with_an_undone_deposit() {
     let mut waiting = waiting_reserve();
@@ -571,7 +592,8 @@ fn a_reorg_forgets_who_agreed() {
     let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.agree(&[FIRST, SECOND]);
     waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    // An observer that is late must not leave an agreement for the deposit's next block.
+    // A late attestation must not be kept, or it would count once the deposit appears in another
+    // block.
     waiting.agree(&[THIRD]);
     assert_eq!(agreed_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
@@ -580,7 +602,8 @@ fn a_reorg_forgets_who_agreed() {
     check_two_observers(waiting);
 }
 
-/// Otherwise a hostile server could have the same money credited twice, and observers would agree both times.
+/// Otherwise a compromised server could have the same funds credited twice, as a surplus and as a
+/// deposit, and observers would attest both.
 #[test]
 fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
     let mut ledger = observed_book();
@@ -595,7 +618,8 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
 }
 
-/// Its money may have been returned, and observers agree again because the deposit is real.
+/// The funds may already have been returned to the sender, yet observers attest the deposit again
+/// because it is real.
 #[test]
 fn a_held_deposit_is_not_credited_after_it_is_undone() {
     let mut ledger = check_two_observers(waiting_return());
@@ -606,7 +630,7 @@ fn a_held_deposit_is_not_credited_after_it_is_undone() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
-/// An institution that requires observers only above a threshold.
+/// Builds a ledger whose policy requires observers only above `threshold`.
 fn observed_over(threshold: Threshold) -> TestLedger {
     with_observers_in(
         TestLedger::with_officers(),
@@ -652,7 +676,8 @@ fn the_rule_with_the_most_observers_counts() {
     assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), 3);
 }
 
-/// Other rules about values refuse a transfer whose value is unknown.
+/// Other rules with a fiat threshold refuse a withdrawal whose value is unknown. The observer rule
+/// must not.
 #[test]
 fn the_rule_does_not_concern_the_request_of_a_transfer() {
     let without_price = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
@@ -672,7 +697,8 @@ fn a_deposit_whose_value_is_unknown_needs_observers() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
-/// Records a deposit that an address of ours has paid with the transaction of transfer 1. Two observers agree.
+/// Records a deposit from one of the institution's own addresses, with the txid of transfer 1, and
+/// has two observers attest it.
 fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
     let source_addresses = Some([eth_address()].into());
     let deposit = see(ledger, DepositSeen { source_addresses, ..seen(ETH_WALLET, 0x81, 1_000).1 });
@@ -680,7 +706,8 @@ fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
     deposit
 }
 
-/// It may be gas for a client's address, whose signature the server hides.
+/// The deposit could be a gas top-up whose signature the server is hiding, so attestations alone
+/// are not enough.
 #[test]
 fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     let mut ledger = observed_book();
@@ -695,7 +722,8 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
 }
 
-/// A log in which transfer 1 pays a deposit address of ours, and is signed.
+/// Builds a log in which transfer 1 is signed and pays one of the institution's own deposit
+/// addresses.
 pub(crate) fn paid_to_own_address() -> TestLedger {
     let mut ledger = with_observers(TestLedger::funded());
     let listed = Destination {
@@ -728,7 +756,8 @@ fn cardano_token() -> Asset {
     "cardano/usdx".parse().unwrap()
 }
 
-/// An institution with observers, whose wallet and account of [`LTC_WALLET`] are on Cardano.
+/// Builds a ledger with observers, in which [`LTC_WALLET`] and [`LTC_ACCOUNT`] are on Cardano
+/// despite their names.
 fn observed_on_cardano() -> TestLedger {
     let network = Network::CARDANO;
     let mut ledger = with_observers(TestLedger::initialized());
@@ -751,7 +780,8 @@ fn observed_on_cardano() -> TestLedger {
     ledger
 }
 
-/// Returns a log with a UTXO whose coins observers have seen, the deposit of these coins, and that of a token in it.
+/// Builds a ledger with one UTXO whose native asset is attested but whose token is not. Returns the
+/// native asset's deposit ID, then the token's.
 fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let mut ledger = observed_on_cardano();
     let asset = cardano_token();
@@ -773,7 +803,7 @@ fn a_utxo_does_not_get_a_token_that_is_called_undone() {
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
 }
 
-/// Otherwise the wallet would get an invented token together with real coins.
+/// Otherwise the wallet would receive a fabricated token along with a real UTXO.
 #[test]
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
@@ -798,6 +828,8 @@ fn a_policy_requires_no_more_observers_than_are_enrolled() {
     ledger.execute(everybody).unwrap();
 }
 
+/// The genesis policy may require an observer that isn't enrolled yet. A later policy can't widen
+/// that gap, and the observer can't be removed once enrolled.
 #[test]
 fn the_first_policy_can_require_an_observer_in_advance() {
     let mut text = governance();
@@ -852,7 +884,8 @@ fn an_observer_is_a_service_account_that_asks_for_no_payments() {
     change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollServiceAccount(compliance_server));
 }
 
-/// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.
+/// A screening result can't substitute for attestations. The compliance server lacks the observer
+/// role here, and compliance officers must use a `confirm-on-chain` proposal.
 #[test]
 fn compliance_cannot_respond_to_the_check_of_observers() {
     let mut ledger = with_observers(book_with_compliance_server());
@@ -870,7 +903,7 @@ fn compliance_cannot_respond_to_the_check_of_observers() {
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }
 
-/// A hostile server changes the deposit between two approvals.
+/// A compromised server replaces the deposit between the first and second approval.
 #[test]
 fn officers_confirm_only_the_content_that_was_proposed() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
@@ -902,7 +935,8 @@ fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
     ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
 }
 
-/// Returns a log in which a fact of each kind waits for observers, and these facts.
+/// Builds a ledger with four facts awaiting attestation (a deposit, a surplus, an unpaid transfer
+/// and a reserve), and returns them too.
 fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
     let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
@@ -919,7 +953,8 @@ fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     )
 }
 
-/// A log in which officers have confirmed a fact, and an observer has signed one of each kind.
+/// Builds a log for the golden files, in which compliance officers confirmed one fact and an
+/// observer attested four of different kinds.
 pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
@@ -929,7 +964,8 @@ pub(crate) fn everything() -> TestLedger {
     ledger
 }
 
-/// The facts end otherwise than observers said, so no step uses their agreements up.
+/// Each fact ends in a way other than the attested one, so no step consumes its attestation. It
+/// must be dropped anyway.
 #[test]
 fn no_agreement_stays_after_its_fact_is_over() {
     let (mut ledger, facts) = with_each_kind_of_fact();
@@ -975,7 +1011,7 @@ fn observers_and_officers_sign_whole_texts() {
     }
 }
 
-/// Returns the bytes of the newest entry and its payload, if this actor wrote it.
+/// Returns the encoded size of the newest entry, header plus payload, as if `actor` had written it.
 fn newest_entry_bytes(ledger: &TestLedger, actor: Actor) -> usize {
     let recorded = ledger.history.last().unwrap();
     let actor_name = actor.to_string();
@@ -994,14 +1030,14 @@ fn state_bytes(ledger: &TestLedger) -> usize {
     serde_json::to_vec(&ledger.state).unwrap().len()
 }
 
-/// Records so many deposits, and returns their facts.
+/// Records `count` deposits, and returns their facts.
 fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<AttestedFact> {
     let see_next =
         |number: u8| AttestedFact::Deposit(see(ledger, seen(ETH_WALLET, number, 5_000).1));
     (10..).take(count).map(see_next).collect()
 }
 
-/// Run it with `--nocapture` to see the numbers. The state is measured as JSON, as a snapshot has it.
+/// Run with `--nocapture` to see the sizes. The state is measured as JSON, as in a snapshot.
 #[test]
 fn attestations_take_little_of_the_log_and_the_state() {
     let queued = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);

@@ -1,4 +1,8 @@
-//! One officer can stop things at once, but only a quorum can release them.
+//! Tests the emergency controls of a security officer (`OLA`): freezing withdrawals, stopping one
+//! transfer and halting a key.
+//!
+//! One officer can apply each of them immediately, but lifting a freeze or releasing a key requires
+//! a quorum.
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
@@ -14,11 +18,13 @@ fn freeze_id(n: u8) -> FreezeId {
     FreezeId(Uuid::from_u128(0xf0 + u128::from(n)))
 }
 
+/// Builds the command by which the security officer sets freeze `n`.
 fn freeze(n: u8, scope: FreezeScope) -> Command {
     let reason = "a report of theft".to_owned();
     Command::Freeze(freeze::Set { freeze: freeze_id(n), scope, user: OLA, reason })
 }
 
+/// Builds the command that opens proposal `n`, and returns it with the proposal's ID.
 fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::from_u128(0xa0 + u128::from(n)));
     let expires_at = ledger.in_an_hour();
@@ -44,12 +50,13 @@ fn a_freeze_stops_requests_and_attempts_and_signers() {
     ledger.execute(freeze(1, FreezeScope::Everything)).unwrap();
     ledger.refused(ledger.request(3, LTC_WALLET, 1_000), ErrorCode::Frozen);
     ledger.refused(ledger.attempt(1, 1), ErrorCode::Frozen);
-    // One entry later, signers refuse what was authorized before.
+    // From the freeze's entry on, signers also refuse attempts that were already authorized.
     assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::Frozen);
 }
 
 #[test]
 fn a_freeze_covers_what_it_names_and_nothing_else() {
+    // Each case: the scope, and whether it freezes LTC and ETH withdrawals.
     for (scope, ltc, eth) in [
         (FreezeScope::Wallet(LTC_WALLET), true, false),
         (FreezeScope::Client(CLIENT), true, true),
@@ -86,7 +93,8 @@ fn only_an_officer_freezes_and_only_what_exists() {
     ledger.refused(freeze(1, nothing), ErrorCode::WalletState);
 }
 
-/// There can be a million, and a freeze must take effect at once.
+/// There can be a million accounts, and a freeze must take effect immediately. Clearing the
+/// accounts proves that `decide` doesn't depend on them.
 #[test]
 fn a_client_is_frozen_without_a_look_at_all_accounts() {
     let ledger = TestLedger::with_officers();
@@ -110,10 +118,10 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
     let lifted = events.any(|(_, event)| {
         matches!(event, Event::Freeze(FreezeEvent::Lifted(lifted)) if lifted.proposal == proposal)
     });
-    assert!(lifted, "the log says whose quorum it was");
+    assert!(lifted, "the event names the proposal that lifted the freeze");
 }
 
-/// An institution with three freezes, and an open proposal to lift the first two.
+/// Builds a ledger with three freezes, and an open proposal to lift the first two.
 fn asked_to_lift_two() -> (TestLedger, ProposalId) {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(freeze(1, FreezeScope::Client(CLIENT))).unwrap();
@@ -125,6 +133,7 @@ fn asked_to_lift_two() -> (TestLedger, ProposalId) {
     (ledger, proposal)
 }
 
+/// Returns the IDs of the active freezes.
 fn in_force(ledger: &TestLedger) -> Vec<FreezeId> {
     ledger.state.freezes.standing().map(|(id, _)| id).collect()
 }
@@ -168,6 +177,8 @@ fn only_an_existing_freeze_can_be_lifted() {
     ledger.refused(ask, ErrorCode::FreezeState);
 }
 
+/// Once an attempt is authorized, a signature may exist, so stopping the transfer could no longer
+/// prevent payment.
 #[test]
 fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
     let mut ledger = TestLedger::with_officers();
@@ -183,7 +194,7 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
     ledger.refused(stop(3), ErrorCode::TransferState);
     ledger.refused(stop(1), ErrorCode::TransferState);
     let held = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
-    assert_eq!(held, 1, "what was stopped holds nothing");
+    assert_eq!(held, 1, "stopping a transfer releases its hold");
 }
 
 #[test]

@@ -1,7 +1,10 @@
-//! Signing sessions with offline signers: which ones the log accepts, and what it remembers of them. The signer
-//! signs its responses and the offline session's number, so that a server can't repeat old ones. Custodians also
-//! read the number on the sealed bag with the signer's seed words. Another number means that somebody
-//! has opened it.
+//! Tests offline signing sessions with air-gapped signers: which ones the log accepts, and what the
+//! state retains of them.
+//!
+//! The signer signs its responses together with the session number, so a compromised server can't
+//! replay old ones. The key custodians also record the `seal`, the serial number of the
+//! tamper-evident bag that holds the signer's mnemonic. A different serial number means that the
+//! bag was opened.
 
 use crate::{
     genesis::*,
@@ -19,6 +22,8 @@ use strongroom_domain::{
     wallet::Tier,
 };
 
+/// Builds the signed record of signer 1's session `number`, in which the custodians refused to sign
+/// transfer 1.
 fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionCompleted {
     let request = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
     let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
@@ -35,13 +40,14 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
     })
 }
 
+/// Signs the record with signer 1's identity key, replacing any earlier signature.
 fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompleted {
     completed_session.signature =
         sign(&key_of(signer(1).0), &approval_message::offline_session(LOG, &completed_session));
     completed_session
 }
 
-/// An institution whose first signer is offline, with one recorded offline session.
+/// Builds a ledger in which signer 1 is air-gapped and has one recorded session.
 pub(crate) fn recorded() -> TestLedger {
     let officer = user(OLA, &[Role::Officer], &[]);
     let mut ledger = institution(&[1], |governance| governance.users.push(officer));
@@ -59,7 +65,7 @@ fn the_same_responses_are_recorded_once_and_older_ones_never() {
     let mut other = first.clone();
     other.at = ledger.now;
     ledger.refused(Command::RecordOfflineSession(signed(other)), ErrorCode::OfflineSessionInvalid);
-    // The responses of offline session 2 got lost.
+    // Session numbers may skip: here the responses of session 2 were lost.
     let third = completed_session(&ledger, 3);
     ledger.execute(Command::RecordOfflineSession(third)).unwrap();
     let lost = completed_session(&ledger, 2);
@@ -104,7 +110,9 @@ fn a_changed_seal_is_remembered_until_the_next_offline_session() {
     }
 }
 
-/// Its disk may then lack the last offline session, which is otherwise refused.
+/// A signer normally refuses to work if its disk lacks its last session, because an older disk is
+/// missing part of its signing history. A release by quorum waives that check (`is_pardoned`), for
+/// example after a disk replacement.
 #[test]
 fn a_release_pardons_a_signer_until_its_next_offline_session() {
     let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
@@ -120,6 +128,7 @@ fn a_release_pardons_a_signer_until_its_next_offline_session() {
     assert!(!is_pardoned(&ledger));
 }
 
+/// The lifetime is 14 days instead of one, which leaves time for an offline signing session.
 #[test]
 fn transfers_out_of_a_cold_wallet_stay_open_longer() {
     let mut ledger = institution(&[1, 2], |_| ());

@@ -1,5 +1,9 @@
-//! Withdrawals that the accounting system orders. Each has a reference that takes effect only once, and can go to anybody
-//! within a limit over time. `stuck.rs` shows that a payment which expires can't use such a limit again.
+//! Tests orders: withdrawals that the institution's accounting system requests with an external ID
+//! (`reference`).
+//!
+//! The transfer ID is derived from the account, the external ID and the order date, so each order
+//! takes effect at most once. With a wildcard allowlist entry, orders can pay any address, within a
+//! velocity limit. `stuck.rs` tests that an expired withdrawal can't be used to reuse such a limit.
 
 use crate::{
     commands::*,
@@ -21,26 +25,26 @@ use uuid::Uuid;
 const DAY_S: u64 = 86_400;
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 
-/// The same payment with a reference, and the id that follows from it.
+/// Returns `intent` with the external ID `text`, and the transfer ID derived from it for `day`.
 fn with_reference(intent: Intent, text: &str, day: Date) -> Intent {
     let reference = label(text);
     let transfer = TransferId::ordered(intent.account, &reference, day);
     Intent { transfer, reference: Some(reference), ..intent }
 }
 
-/// Today's order `payout-1`, in LTC.
+/// Builds today's order `payout-1`, in LTC.
 fn order(ledger: &TestLedger) -> Intent {
     with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::from_timestamp(ledger.now))
 }
 
-/// Today's order `n`, for 1 000 of the client's ether, to an address that no other order has.
+/// Builds today's order `n`, for 1 000 of the client's ether, to an address unique to `n`.
 pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
     let withdrawal = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
     with_reference(withdrawal, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
 }
 
-/// The request whose proposal is [`transfer_proposal`] `n`.
+/// Builds the request for `intent`, with [`transfer_proposal`] `n` as its proposal.
 fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
     Command::RequestTransfer {
@@ -51,19 +55,20 @@ fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     }
 }
 
-/// Requests a transfer, and returns its state.
+/// Requests a transfer, and returns the name of its resulting state.
 fn outcome(ledger: &mut TestLedger, n: u8, intent: Intent) -> &'static str {
     let id = intent.transfer;
     ledger.execute(request(ledger, n, intent)).unwrap();
     ledger.state.transfers[&id].name()
 }
 
-/// Requests a transfer, and returns what approvers read.
+/// Requests a transfer, and returns its approval message.
 fn message_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
     ledger.execute(request(ledger, n, intent)).unwrap();
     ledger.approval_message(transfer_proposal(n), BEN, Vote::Approve)
 }
 
+/// Adds a wildcard allowlist entry, labeled `clients`, for the asset's network.
 fn list_anybody(policy: &mut Policy, asset: Asset) {
     let network = asset.network();
     let address = address(Address::ANY);
@@ -75,12 +80,14 @@ fn list_anybody(policy: &mut Policy, asset: Asset) {
     });
 }
 
+/// Adds a velocity limit of 50 000 a day.
 fn limit(policy: &mut Policy, id: &str, asset: Asset, per: LimitPer) {
     let max = VelocityLimit::Amount { asset, units: Amount::new(50_000) };
     policy.rules.push(rule(id, Velocity { window_s: DAY_S, per, max }));
 }
 
-/// An institution whose wallets have been allowed to pay 50 000 a day to anybody since yesterday.
+/// Builds a ledger in which each wallet may pay 50 000 a day to any address, under a policy enacted
+/// a day ago.
 pub(crate) fn paying_anybody() -> TestLedger {
     let mut ledger = TestLedger::funded();
     policy::enact(&mut ledger, POLICY_PROPOSAL, |policy| {
@@ -93,7 +100,7 @@ pub(crate) fn paying_anybody() -> TestLedger {
     ledger
 }
 
-/// The same institution, which has paid order 1.
+/// Extends [`with_wildcard_allowlist`] by paying order 1.
 pub(crate) fn paid_to_new_address() -> TestLedger {
     let mut ledger = paying_anybody();
     let withdrawal = to_new_address(&ledger, 1);
@@ -101,7 +108,8 @@ pub(crate) fn paid_to_new_address() -> TestLedger {
     ledger
 }
 
-/// The id was computed without this code. It must never change, or an order could be paid twice.
+/// The expected transfer ID was computed independently of this code. The derivation must never
+/// change, or an order could be paid twice.
 #[test]
 fn approvers_read_the_reference_and_the_id_that_follows() {
     let mut ledger = TestLedger::funded();
@@ -125,6 +133,7 @@ fn a_reference_is_used_once() {
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
 
+/// A policy refusal is recorded as a transfer, which takes the ID.
 #[test]
 fn a_request_that_the_policy_refuses_uses_up_its_reference() {
     let mut ledger = TestLedger::funded();
@@ -134,6 +143,7 @@ fn a_request_that_the_policy_refuses_uses_up_its_reference() {
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
 
+/// A refused command writes no entry, so the order can be retried.
 #[test]
 fn a_request_that_is_not_recorded_keeps_its_reference() {
     let mut ledger = TestLedger::funded();
@@ -201,6 +211,7 @@ fn another_account_or_day_can_have_the_same_reference() {
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
         assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");
     }
+    // The order date may be at most one day ahead.
     ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), ErrorCode::IdDate);
 }
 
@@ -241,7 +252,8 @@ fn anybody_can_be_paid_up_to_the_wallets_limit() {
     }
 }
 
-/// An attacker has any number of addresses, and can open any number of clients.
+/// A limit per destination or per client is not enough: an attacker can create any number of
+/// either.
 #[test]
 fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
     let mut ledger = TestLedger::funded();
@@ -275,11 +287,12 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
     }
 }
 
+/// Builds the command by which `user` cancels transfer 1.
 fn on_abort(user: UserId) -> Command {
     Command::CancelTransfer { transfer: transfer(1), user }
 }
 
-/// It may wait because its max fee is too low.
+/// An approved withdrawal can be left waiting, for example because its max fee is too low.
 #[test]
 fn only_its_initiator_calls_off_an_approved_payment() {
     let mut ledger = TestLedger::funded();
@@ -290,7 +303,7 @@ fn only_its_initiator_calls_off_an_approved_payment() {
     assert_eq!(kinds, ["transfer.canceled", "account.hold-voided", "proposal.voided"]);
 }
 
-/// A signature may exist that the log lacks.
+/// Once an attempt is authorized, a signature may exist that the log doesn't have.
 #[test]
 fn a_payment_with_an_attempt_cannot_be_called_off() {
     let mut ledger = TestLedger::funded();

@@ -1,6 +1,9 @@
-//! Requests whose dates a signer doesn't trust. The server writes the dates, so a stolen one could
-//! spread its requests over many days, and stay within every limit. If a request reached a signer
-//! late, the signer also judges it as if it had been made when it arrived. This can only refuse more.
+//! Tests how a signer evaluates the policy against its own clock.
+//!
+//! The server writes the log's timestamps, so a compromised server could spread the dates of its
+//! requests over many days and stay within every velocity limit. A request is *late* if it reaches
+//! the signer well after its timestamp. The signer then also evaluates it as of its arrival time,
+//! which can only refuse more requests, never fewer.
 
 use crate::{genesis::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -11,6 +14,7 @@ use strongroom_domain::{
 
 const DAY: u64 = 86_400;
 
+/// Returns a funded ledger whose policy also contains `rule`.
 fn book_with_rule(rule: PolicyRule) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.policy.rules.push(rule);
@@ -19,8 +23,8 @@ fn book_with_rule(rule: PolicyRule) -> TestLedger {
     ledger.create_wallets().fund()
 }
 
-/// Returns the rule by which a signer refuses transfer `n`, besides the other requests in `late`.
-/// `arrived_at` is `None` if this request wasn't late.
+/// Returns the code with which a signer refuses transfer `n`, if any, counting the requests in
+/// `late`. `arrived_at` is `None` if this request wasn't late.
 fn refusal(
     ledger: &TestLedger,
     n: u8,
@@ -34,7 +38,7 @@ fn refusal(
         .map(|refusal| refusal.code)
 }
 
-/// Notes that a transfer existed for certain only since `from`.
+/// Adds transfer `n` to `late`, as a request that the signer first saw at `from`.
 fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
     let request = ledger.state.transfers[&transfer(n)].request().unwrap();
     let intent = request.intent.clone();
@@ -60,7 +64,7 @@ fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
     );
 }
 
-/// Their dates don't matter.
+/// The requests are dated more than a day apart, but the signer receives both at once.
 #[test]
 fn requests_that_arrive_together_count_in_one_window() {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
@@ -76,19 +80,19 @@ fn requests_that_arrive_together_count_in_one_window() {
     for n in [1, 2] {
         note(&mut late, &ledger, n, now);
     }
-    assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "it was the first");
+    assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "the first request is within the limit");
     assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(ErrorCode::SignerClock));
-    // The same if only the one before arrived late.
+    // The second request is also refused if only the first one was late.
     let mut only_first = LateRequests::default();
     note(&mut only_first, &ledger, 1, now);
     assert_eq!(refusal(&ledger, 2, None, &only_first), Some(ErrorCode::SignerClock));
-    // A window later it doesn't count any more.
+    // One window later, the first request no longer counts.
     assert_eq!(refusal(&ledger, 2, Some(now.plus_seconds(DAY)), &only_first), None);
 }
 
 #[test]
 fn a_late_request_is_judged_at_the_time_when_it_arrived() {
-    // Every minute of the day but the last.
+    // Allows every minute of the day except the last.
     let hours =
         RuleEffect::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
     let mut ledger = book_with_rule(rule("hours", hours));
@@ -111,6 +115,6 @@ fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
     let late = LateRequests::default();
     let waits =
         |arrived_at| ledger.audited.required_delay_by_own_clock(transfer(1), arrived_at, &late);
-    assert_eq!(waits(None), Ok(0), "its date is taken on trust");
+    assert_eq!(waits(None), Ok(0), "the timestamp of a timely request is trusted");
     assert_eq!(waits(Some(ledger.now)), Ok(60));
 }

@@ -1,4 +1,10 @@
-//! A transfer, from the request to the chain, and everything that can stop it.
+//! Tests the life cycle of a withdrawal from request to confirmation, and the checks that can stop
+//! it: policy, balance, roles, votes and expiry.
+//!
+//! Transfers are identified by a small number `n`. In [`TestLedger::funded`], each account holds 1
+//! 800 000 base units, a withdrawal has a max fee of 1 000 and needs two approvals from Ann, Ben
+//! and Cat, and the network charges 400. An *attempt* is one transaction built for a transfer.
+//! [`TestLedger::authorized`] reports whether a signer would sign it.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -9,6 +15,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+/// Returns the Litecoin account's balance that isn't locked for withdrawals.
 fn available(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().available().units()
 }
@@ -17,6 +24,8 @@ fn status(ledger: &TestLedger, n: u8) -> &'static str {
     ledger.state.transfers[&transfer(n)].name()
 }
 
+/// Builds the request for transfer `n`, a withdrawal of 1 000 litoshi, with `change` applied to its
+/// intent.
 fn with_intent(
     ledger: &TestLedger,
     n: u8,
@@ -33,6 +42,8 @@ fn with_intent(
     }
 }
 
+/// Optimism adds an L1 data fee that no transaction field caps. The client is charged only the max
+/// fee, whether the transaction succeeds or fails.
 #[test]
 fn the_institution_pays_what_optimism_takes_above_the_max_fee() {
     for (mut end, left) in [(confirm(1, 1, 5_000, None), 594_000), (fail_on_chain(1, 1), 599_000)] {
@@ -65,7 +76,7 @@ fn a_transfer_goes_from_request_to_confirmation() {
         ledger.execute(ledger.attempt(n, 1)).unwrap();
         assert_eq!(ledger.authorized(n, 1), Ok(()));
         ledger.execute(signed(n, 1)).unwrap();
-        assert!(ledger.authorized(n, 1).is_err(), "a signature exists: nobody needs another");
+        assert!(ledger.authorized(n, 1).is_err(), "the attempt is already signed");
         ledger.execute(broadcast(n, 1)).unwrap();
         ledger.execute(confirm(n, 1, 500_000, change)).unwrap();
         assert_eq!(status(&ledger, n), "confirmed");
@@ -74,7 +85,7 @@ fn a_transfer_goes_from_request_to_confirmation() {
     assert_eq!(available(&ledger), 1_800_000 - 500_400);
 }
 
-/// It is recorded nevertheless.
+/// The request and its refusal are still recorded in the log.
 #[test]
 fn a_request_that_the_policy_refuses_holds_nothing() {
     let mut ledger = TestLedger::funded();
@@ -88,7 +99,7 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
             ErrorCode::AmountTier,
         ),
         (with_intent(&ledger, 3, |intent| intent.max_fee = Amount::new(10_001)), ErrorCode::MaxFee),
-        // Rules count the whole amount, although less arrives.
+        // Rules apply to the gross amount, even though the recipient gets less.
         (
             with_intent(&ledger, 4, |intent| {
                 (intent.amount, intent.subtract_fee) = (Amount::new(10_000_001), true);
@@ -98,7 +109,7 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
     ];
     for (n, (request, code)) in (1..).zip(refusals) {
         let events = ledger.execute(request).unwrap();
-        assert_eq!(events.len(), 2, "asked and refused");
+        assert_eq!(events.len(), 2, "requested and refused");
         let Event::Transfer(TransferEvent::Refused(refused)) = &events[1] else { unreachable!() };
         assert_eq!(refused.code, code);
         assert_eq!(status(&ledger, n), "refused");
@@ -129,6 +140,7 @@ fn a_request_must_fit_its_account_and_wallet() {
         with_intent(&ledger, 1, |intent| intent.amount = Amount::ZERO),
         ErrorCode::AmountInvalid,
     );
+    // The amount plus the max fee exceeds the balance by one unit.
     let one_too_many = with_intent(&ledger, 1, |intent| {
         intent.amount = Amount::new(1_799_001);
     });
@@ -160,7 +172,8 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         assert_eq!(ledger.authorized(n, 1), Ok(()));
         ledger.execute(signed(n, 1)).unwrap();
         ledger.refused(confirm(n, 1, 600_000, None), ErrorCode::AmountInvalid);
-        // The attempt could cost 500, and the network took 400.
+        // The recipient gets the amount minus the attempt's fee of 500. The network charges only
+        // 400, so 100 remain in the account.
         ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
         let active_account = ledger.state.accounts[&account].active().unwrap();
         assert_eq!(
@@ -189,7 +202,7 @@ fn something_must_arrive_whatever_the_network_takes() {
 fn amounts_that_the_ledger_cannot_add_up_are_refused() {
     let mut ledger = TestLedger::funded();
     let request = with_intent(&ledger, 1, |intent| intent.amount = Amount::new(u128::MAX));
-    // It is above every tier, so it is refused before anything is added up.
+    // The amount is above every tier, so the policy refuses it before any sum can overflow.
     assert_eq!(ledger.execute(request).unwrap().len(), 2);
     let (deposit, seen) = seen(LTC_WALLET, 9, u128::MAX);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -209,7 +222,7 @@ fn only_an_initiator_can_request_a_transfer_and_only_once() {
     ledger.refused(ask(&ledger, 1, BEN), ErrorCode::RoleMissing);
     ledger.refused(ask(&ledger, 1, AUDITOR), ErrorCode::RoleMissing);
     ledger.execute(ask(&ledger, 1, INITIATOR)).unwrap();
-    // Another transfer with the same proposal.
+    // A second transfer can't reuse the proposal ID.
     ledger.refused(ask(&ledger, 2, INITIATOR), ErrorCode::IdTaken);
 }
 
@@ -269,7 +282,8 @@ fn only_approvers_of_the_group_can_vote() {
     );
 }
 
-/// The key must be the approver's own.
+/// A vote must be signed with the approver's own key, over the exact message for this proposal,
+/// approver and vote.
 #[test]
 fn an_approval_needs_the_right_key_and_the_right_approval_message() {
     let mut ledger = TestLedger::funded();
@@ -314,7 +328,7 @@ fn a_signature_from_another_log_is_refused() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let elsewhere = ledger.vote(transfer_proposal(1), ANN, Vote::Approve);
-    // The same proposal, opened at another entry.
+    // A second log has the same proposal, but opens it at a different entry.
     let mut other = TestLedger::funded();
     other.execute(other.request(2, LTC_WALLET, 1_000)).unwrap();
     other.execute(other.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -336,7 +350,7 @@ fn a_rejected_transfer_releases_its_hold() {
         .refused(ledger.vote(transfer_proposal(1), CAT, Vote::Approve), ErrorCode::ProposalNotOpen);
 }
 
-/// The initiator can do so only while its proposal is open.
+/// Even the initiator can cancel only while the proposal is open.
 #[test]
 fn only_the_initiator_can_cancel_a_transfer() {
     let mut ledger = TestLedger::funded();
@@ -366,7 +380,7 @@ fn proposals_and_approvals_expire() {
     ledger.execute(expire(1)).unwrap();
     ledger.execute(expire(2)).unwrap();
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
-    // Signers may be at work, so it can fail or confirm, but not expire.
+    // Signers may already be signing transfer 3, so it can fail or confirm, but not expire.
     ledger.refused(expire(3), ErrorCode::TransferState);
     assert_eq!(ledger.authorized(3, 1).unwrap_err().code, ErrorCode::SignerExpired);
     assert_eq!(available(&ledger), 1_798_000);

@@ -1,4 +1,8 @@
-//! Changes of the policy, and what they do to transfers under way.
+//! Tests policy changes: their validation, their approval by a quorum, and their effect on
+//! in-flight transfers.
+//!
+//! A change is proposed as a complete policy with the next version number, and takes effect only
+//! when it is *enacted* after approval. Other test modules reuse [`propose`] and [`enact`].
 
 use crate::{commands::*, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -11,6 +15,7 @@ use uuid::Uuid;
 
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9a));
 
+/// Builds a proposal for the next policy version: the current policy with `change` applied.
 pub(crate) fn propose(
     ledger: &TestLedger,
     proposal: ProposalId,
@@ -24,7 +29,7 @@ pub(crate) fn propose(
     Command::Propose { proposal, subject, initiator: INITIATOR, expires_at }
 }
 
-/// Puts a policy in force that two users approved.
+/// Proposes a policy change, has two users approve it, and enacts it.
 pub(crate) fn enact(
     ledger: &mut TestLedger,
     proposal: ProposalId,
@@ -57,6 +62,7 @@ fn a_quorum_puts_a_policy_in_force() {
         }
     };
     ledger.approve(PROPOSAL, &[ANN, BEN]);
+    // Approved, but not yet enacted. Two events mean that the request was recorded and refused.
     assert_eq!(ledger.execute(request(&ledger, 1)).unwrap().len(), 2, "still refused");
     ledger.execute(Command::EnactPolicy { proposal: PROPOSAL }).unwrap();
     assert_eq!(standing_policy(&ledger).version, 2);
@@ -130,7 +136,7 @@ fn an_asset_without_a_max_fee_or_confirmations_is_not_served() {
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.refused(Command::CreditDeposit { deposit, confirmations: 99 }, ErrorCode::PolicyInvalid);
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    assert_eq!(events.len(), 2, "asked and refused");
+    assert_eq!(events.len(), 2, "requested and refused");
     assert_eq!(Amount::ZERO, ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked());
 }
 
@@ -142,7 +148,8 @@ fn a_transfers_proposal_is_not_enacted_as_a_policy() {
         .refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, ErrorCode::ProposalKind);
 }
 
-/// The label once imitated the words of the scope that it replaced, so the change didn't show.
+/// Regression test: a label that imitated the rendered text of the scope it replaced used to hide
+/// the change from approvers.
 #[test]
 fn a_rule_cannot_select_a_label_that_matches_nothing() {
     let mut ledger = TestLedger::funded();
@@ -164,6 +171,7 @@ fn a_rule_cannot_select_a_label_that_only_another_network_has() {
     ledger.refused(elsewhere, ErrorCode::PolicyInvalid);
 }
 
+/// Otherwise an external address could pass for one of the institution's own wallets.
 #[test]
 fn a_destination_cannot_be_labeled_like_a_wallet_of_ours() {
     let mut ledger = TestLedger::funded();

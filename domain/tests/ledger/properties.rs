@@ -1,8 +1,10 @@
-//! Properties that hold for any commands in any order. After every accepted command, [`TestLedger`]
-//! itself checks that the audit agrees, that debits equal credits, that no account is overdrawn,
-//! that the totals for proofs of reserves are the sums of all claims, that nobody counts twice, and
-//! that no UTXO or account nonce is set aside twice. [`check_money`] adds the invariants that need
-//! realistic amounts.
+//! Property tests: invariants that hold for any sequence of commands.
+//!
+//! After every accepted command, [`TestLedger`] itself checks that the verifier accepts the entry,
+//! that debits equal credits, that no account is overdrawn, that the totals for proofs of reserves
+//! are the sums of all client claims, that no approver counts twice, and that no UTXO or account
+//! nonce is reserved twice. [`check_money`] adds the invariants that need realistic amounts, and
+//! [`check_signers_view`] checks the approvals behind each authorized attempt.
 
 use crate::{
     commands::*, fixed, genesis::*, ledger::*, lightning, names::*, repetitions::part_or_all,
@@ -27,52 +29,65 @@ use uuid::Uuid;
 
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9a));
 
-/// Something that somebody tries.
+/// A randomly generated action, which the ledger may well refuse.
+///
+/// Unless noted otherwise, a `u8` numbers a transfer or deposit, a `u32` numbers an attempt, a
+/// `u128` is an amount, and a `bool` selects the Litecoin wallet (`true`) or the Ethereum wallet.
 #[derive(Clone, Debug)]
 enum Step {
+    /// Advances the clock by this many seconds.
     Wait(u64),
-    /// The next step of a transfer if nothing goes wrong.
+    /// Takes the next step on a transfer's happy path.
     Advance(u8),
-    /// A deposit, on Litecoin if the first value is true.
+    /// A deposit is seen on chain.
     Arrive(bool, u8, u128),
     Credit(bool, u8),
     Revert(bool, u8),
     /// A deposit is reverted, seen again with this amount, and credited.
     SeeAgain(bool, u8, u128),
-    /// All steps of a transfer up to its confirmation, with a request for this amount if it is new.
+    /// Takes a transfer all the way to confirmation, first requesting it with this amount if it is
+    /// new.
     Pay(u8, bool, u128),
-    /// The chain has an attempt under another txid.
+    /// An attempt is found on chain under a different txid.
     Find(u8, u32),
+    /// The user requests a withdrawal.
     Ask(u8, bool, u128, UserId),
+    /// The user approves (`true`) or rejects a transfer.
     Vote(u8, UserId, bool),
-    /// An approval of the first user, signed with the second one's key.
+    /// An approval in the first user's name, signed with the second user's key.
     Forge(u8, UserId, UserId),
     Cancel(u8, UserId),
     Expire(u8),
     Attempt(u8, u32),
-    /// An attempt at the first transfer with the UTXOs or account nonce of the second.
+    /// An attempt for the first transfer that spends the UTXOs or account nonce of the second.
     Steal(u8, u8),
     /// A signer refuses an attempt.
     Refuse(u8, u32),
     Sign(u8, u32),
     Broadcast(u8, u32),
+    /// An attempt confirms. With `false`, the reported amount is off by one.
     Confirm(u8, u32, bool),
-    /// A reorg undoes a confirmed payment.
+    /// A reorg reverts a confirmed transfer.
     Undo(u8),
     Finalize(u8),
     Fail(u8),
     FailOnChain(u8, u32),
+    /// Proposes one of the policies of [`other_policy`].
     AskPolicy(u8),
+    /// The user approves (`true`) or rejects the proposed policy.
     VoteOnPolicy(UserId, bool),
     EnactPolicy,
     CancelPolicy,
 }
 
+/// Picks a user. Members of the approver group are listed twice, so that quorums are reached more
+/// often.
 fn user() -> impl Strategy<Value = UserId> {
     proptest::sample::select(vec![ANN, BEN, CAT, ANN, BEN, CAT, DAN, INITIATOR, AUDITOR])
 }
 
-/// Uses small numbers, so that steps often concern the same transfer.
+/// Generates a step. Transfer and deposit numbers are small, so that steps often concern the same
+/// one.
 fn step() -> impl Strategy<Value = Step> {
     let n = || 1_u8..5;
     let attempt = || prop_oneof![4 => Just(1_u32), 2 => Just(2), 1 => Just(3)];
@@ -121,6 +136,8 @@ fn vote_of(yes: bool) -> Vote {
     if yes { Vote::Approve } else { Vote::Reject }
 }
 
+/// Returns the next policy version, which adds a time lock (0), removes all time locks (1) or drops
+/// a destination.
 fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
     let mut policy = standing_policy(ledger);
     policy.version += 1;
@@ -132,6 +149,7 @@ fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
     policy
 }
 
+/// Returns the next command on transfer `n`'s happy path, if there is one.
 fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
     let state = ledger.state.transfers.get(&transfer(n))?;
     let attempt = state.attempts().map_or(1, |attempts| attempts.current.attempt);
@@ -152,13 +170,17 @@ fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
     }
 }
 
+/// Builds the report that an attempt was found on chain under a txid other than the signed one.
 fn found(n: u8, attempt: u32) -> Command {
     let attempt = AttemptFound { attempt, raw: vec![n; 9].into(), transaction: txid(0x90 + n) };
     Command::RecordFound { transfer: transfer(n), attempt }
 }
 
-/// Confirms a transfer with the change that its UTXOs leave. Returns `None` if they don't cover it, because signers
-/// wouldn't have signed it.
+/// Builds the confirmation of a transfer, with the change that its UTXOs leave after the amount and
+/// the fee of 400.
+///
+/// Returns `None` if the UTXOs don't cover both, because signers wouldn't have signed such a
+/// transaction. Unless `is_right`, the reported amount is one unit too high.
 fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Option<Command> {
     let attempts = ledger.state.transfers.get(&transfer(n))?.attempts()?;
     let intent = &attempts.request.intent;
@@ -182,7 +204,7 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
     Some(command)
 }
 
-/// Splits a step that takes several commands.
+/// Splits a compound step into steps of one command each.
 fn expand(step: Step) -> Vec<Step> {
     if let Step::SeeAgain(coins, n, amount) = step {
         vec![Step::Revert(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
@@ -193,6 +215,8 @@ fn expand(step: Step) -> Vec<Step> {
     }
 }
 
+/// Translates a step into a command. Returns `None` if the step has no command in the current
+/// state.
 fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
     Some(match step {
         Step::Wait(_) | Step::SeeAgain(..) | Step::Pay(..) => return None,
@@ -265,7 +289,8 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
     })
 }
 
-/// Returns a transfer's request and approvers, read from the events alone.
+/// Returns a transfer's request and approvers, derived from the events alone and not from the state
+/// under test.
 fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<UserId>) {
     let mut requested = None;
     let mut approvers = BTreeSet::new();
@@ -291,7 +316,8 @@ fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<
     (requested, approvers)
 }
 
-/// Checks that signers only sign what enough different users approved.
+/// Asserts that every attempt that signers would sign has enough distinct approvers, excluding the
+/// initiator, under both the original and the current policy.
 fn check_signers_view(ledger: &TestLedger) {
     for n in 1..5 {
         for attempt in 1..4 {
@@ -299,7 +325,7 @@ fn check_signers_view(ledger: &TestLedger) {
                 continue;
             }
             let (requested, mut approvers) = approvals(&ledger.history, n);
-            let requested = requested.expect("it was asked for");
+            let requested = requested.expect("an authorized transfer has a request");
             approvers.remove(&requested.initiator);
             let decision = &requested.decision;
             let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
@@ -317,8 +343,8 @@ fn check_signers_view(ledger: &TestLedger) {
     }
 }
 
-/// Checks that each wallet holds exactly what the ledger has in its custody, and that funds are held and reserved only
-/// for transfers under way.
+/// Asserts that each wallet's funds equal its custody balance in the ledger, and that only
+/// in-flight transfers have holds and reservations.
 pub(crate) fn check_money(ledger: &TestLedger) {
     let signed = |amount: Amount| i128::try_from(amount.units()).unwrap();
     let is_under_way =
@@ -353,11 +379,13 @@ pub(crate) fn check_money(ledger: &TestLedger) {
     }
 }
 
+/// Returns a clone of [`TestLedger::funded`], which is built only once for all cases.
 fn funded() -> TestLedger {
     static BOOK: OnceLock<TestLedger> = OnceLock::new();
     BOOK.get_or_init(TestLedger::funded).clone()
 }
 
+/// Runs the steps on a funded ledger, checking the invariants after each command.
 fn run(steps: Vec<Step>) -> TestLedger {
     let mut ledger = funded();
     for step in steps.into_iter().flat_map(expand) {
@@ -377,7 +405,8 @@ fn run(steps: Vec<Step>) -> TestLedger {
     ledger
 }
 
-/// Opens a proof of reserves before the random steps, and returns what it counts then and after them.
+/// Replays `history` with a proof-of-reserves epoch opened just before the random steps. Returns
+/// the epoch's claims at its opening and after the steps.
 fn counted_before_and_after(history: &[RecordedEntry]) -> (Claims, Claims) {
     let (before, after) = history.split_at(funded().history.len());
     let mut state = State::default();
@@ -408,6 +437,7 @@ proptest! {
         prop_assert_eq!(replayed.digest().unwrap(), ledger.state.digest().unwrap());
         prop_assert_eq!(ledger.audited.state().digest().unwrap(), ledger.state.digest().unwrap());
         let (before, after) = counted_before_and_after(&ledger.history);
+        // An epoch's claims are fixed at its opening, whatever happens afterwards.
         prop_assert_eq!(before, after);
     }
 
@@ -426,6 +456,7 @@ proptest! {
         let mut held = [0_u128; 2];
         for (n, (coins, amount)) in (1..).zip(amounts) {
             let outcome = ledger.execute(ledger.request(n, wallet(coins), amount));
+            // An allowed request has three events, and a refused one has two.
             let is_held = outcome.is_ok_and(|events| events.len() == 3);
             if is_held {
                 held[usize::from(coins)] += amount + 1_000;
@@ -439,7 +470,8 @@ proptest! {
     }
 }
 
-/// Otherwise the properties above would say little.
+/// Checks the generator's coverage: the properties above prove little unless the steps reach these
+/// states and events.
 #[test]
 fn the_random_steps_reach_every_end() {
     use proptest::{strategy::ValueTree, test_runner::TestRunner};

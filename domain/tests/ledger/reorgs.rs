@@ -1,16 +1,20 @@
-//! A UTXO that returns after a reorg is counted once, and with the amount that it had before.
+//! Tests UTXO accounting across reorgs: a UTXO that reappears is counted once, and with its
+//! original amount.
+//!
+//! A UTXO is *reserved* while an in-flight transfer spends it. Reverting a confirmed transfer
+//! restores its reservation.
 
 use crate::{commands::*, ledger::*, names::*, stuck::undo};
 use strongroom_domain::{
     Command, DepositId, ErrorCode, Network, Spends, deposit::DepositSeen, wallet::OutPoint,
 };
 
-/// The change of transfer 1.
+/// Returns the outpoint of transfer 1's change.
 fn change() -> OutPoint {
     OutPoint { txid: txid(0x81), vout: 1 }
 }
 
-/// Transfer 1 is confirmed, and so is transfer 2, which spent its change.
+/// Returns a ledger with two confirmed transfers, of which the second spent the first one's change.
 fn book_with_spent_change() -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
@@ -51,6 +55,8 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
 #[test]
 fn a_restored_reservation_cannot_take_a_free_utxo() {
     let mut ledger = book_with_spent_change();
+    // The spent outpoint is reported as a deposit, which makes it a free UTXO. Restoring transfer
+    // 2's reservation would then count it twice.
     let seen = DepositSeen { place: change().to_string(), ..seen(LTC_WALLET, 9, 5_000).1 };
     let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();

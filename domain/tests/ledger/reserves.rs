@@ -1,8 +1,14 @@
-//! Proofs of reserves: what an epoch counts, and what a hostile server can't forge.
+//! Tests proofs of reserves: what an epoch counts, and what a compromised server can't forge.
 //!
-//! An epoch counts what clients are owed at the entry that opens it. Then the server commits to it by
-//! the root of a tree for each asset, and records what wallets have on their chains. The wallets' keys
-//! sign for that, and a user seals the totals. A wallet without a signature counts as unproven.
+//! An *epoch* is one proof. It goes through these steps:
+//!
+//! 1. **Open:** fixes the *claims* (what each client is owed) as of the opening entry.
+//! 2. **Commit:** the server records the root of a Merkle sum tree of the claims for each asset.
+//! 3. **Count:** the server records each wallet's on-chain balance.
+//! 4. **Prove:** each wallet's key signs for the epoch. A wallet without a signature counts as
+//!    *unproven*.
+//! 5. **Seal:** a user closes the epoch, publishing either the totals or only commitments to them
+//!    (*hidden* totals).
 
 use crate::{
     commands::block,
@@ -26,19 +32,21 @@ use strongroom_domain::{
 use strongroom_eventlog::reserves::{TreeError, epoch_root, liabilities_root};
 use uuid::Uuid;
 
-/// In each wallet, and owed to the clients of each asset.
+/// The balance of each funded wallet, which is also the total owed to clients in its asset.
 const MONEY: u128 = 1_800_000;
 
+/// Returns the open epoch.
 fn epoch(ledger: &TestLedger) -> &Epoch {
     ledger.state.reserves.open().unwrap()
 }
 
+/// Opens an epoch by proposing and approving proposal `n`.
 fn open(ledger: &mut TestLedger, n: u128) {
     ledger.execute(propose(ledger, n, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-/// The trees, as the server builds them.
+/// Builds the open epoch's trees as the server does, and returns their roots.
 fn trees(ledger: &TestLedger) -> Committed {
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut trees = BTreeMap::new();
@@ -52,7 +60,8 @@ fn trees(ledger: &TestLedger) -> Committed {
     Committed { epoch: epoch(ledger).number, trees }
 }
 
-/// The wallet has so much of each asset on its chain.
+/// Builds the report that, for each of its assets, `wallet` has `chain` on chain and is `missing`
+/// short of the ledger.
 fn counted(ledger: &TestLedger, wallet: WalletId, chain: u128, missing: u128) -> Counted {
     let reserve = &epoch(ledger).wallets[&wallet];
     let on_chain = OnChain { chain: Amount::new(chain), missing: Amount::new(missing) };
@@ -63,20 +72,22 @@ fn counted(ledger: &TestLedger, wallet: WalletId, chain: u128, missing: u128) ->
     Counted { epoch: epoch(ledger).number, network, block: block(9), wallets }
 }
 
+/// Builds a wallet's proof for the open epoch, with a placeholder signature.
 fn proven(ledger: &TestLedger, wallet: WalletId) -> Proven {
     Proven { epoch: epoch(ledger).number, wallet, signature: "smp7".to_owned() }
 }
 
+/// Builds the command that seals an epoch. `unproven` must equal the number of unproven wallets.
 fn seal(epoch: u32, unproven: usize) -> Command {
     Command::SealReserves { epoch, unproven, hidden: None, user: OLA }
 }
 
-/// Seals the first epoch with hidden totals.
+/// Builds the command that seals the first epoch with hidden totals.
 fn hide(unproven: usize) -> Command {
     Command::SealReserves { epoch: 1, unproven, hidden: Some(Digest([5; 32])), user: OLA }
 }
 
-/// An epoch with committed liabilities.
+/// Returns a ledger whose open epoch has committed liabilities.
 fn committed() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     open(&mut ledger, 1);
@@ -84,7 +95,7 @@ fn committed() -> TestLedger {
     ledger
 }
 
-/// As [`committed`], after the server has looked at each wallet's chain.
+/// Like [`committed`], with each wallet's on-chain balance recorded.
 pub(crate) fn looked_at() -> TestLedger {
     let mut ledger = committed();
     for wallet in [LTC_WALLET, ETH_WALLET] {
@@ -93,7 +104,7 @@ pub(crate) fn looked_at() -> TestLedger {
     ledger
 }
 
-/// The same epoch, after each wallet's key has signed.
+/// Like [`all_counted`], with a signature from each wallet's key.
 fn all_proven() -> TestLedger {
     let mut ledger = looked_at();
     for wallet in [LTC_WALLET, ETH_WALLET] {
@@ -102,7 +113,7 @@ fn all_proven() -> TestLedger {
     ledger
 }
 
-/// A log with an epoch whose totals are hidden.
+/// Returns a ledger with a sealed epoch whose totals are hidden.
 pub(crate) fn hidden() -> TestLedger {
     let mut ledger = all_proven();
     ledger.execute(hide(0)).unwrap();
@@ -113,7 +124,7 @@ fn remarked(epoch: u32, user: UserId, remark: Remark) -> Remarked {
     Remarked { epoch, user, remark, reason: "case 7".to_owned() }
 }
 
-/// A log with a sealed and confirmed epoch, and an aborted one.
+/// Returns a ledger with one sealed and confirmed epoch, and one aborted epoch.
 pub(crate) fn sealed_and_aborted() -> TestLedger {
     let mut ledger = looked_at();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
@@ -131,7 +142,8 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
     open(&mut ledger, 1);
     let before = epoch(&ledger).clone();
     let claims = Claims::from_state(&ledger.state);
-    // Payments go on meanwhile, also while the server copies the claims.
+    // Activity continues during the epoch, even while the server copies the claims one account at a
+    // time.
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
@@ -154,7 +166,8 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
     assert_eq!(before.wallets[&LTC_WALLET].assets[0].ledger, money);
 }
 
-/// An epoch in which a wallet also has 1 000 units of a token.
+/// Returns a ledger with an open epoch in which the Ethereum wallet also holds 1 000 units of a
+/// token.
 fn with_a_token() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     tokens::admit(&mut ledger, "treasury");
@@ -163,7 +176,7 @@ fn with_a_token() -> TestLedger {
     ledger
 }
 
-/// Every asset counts.
+/// The count must cover every asset of the wallet, and one signature then proves them all.
 #[test]
 fn the_key_of_a_wallet_signs_once_for_all_its_assets() {
     let mut ledger = with_a_token();
@@ -202,7 +215,8 @@ fn clients_read_a_tokens_contract_and_decimals() {
     assert_eq!(decimals, [("ethereum-dev/eth", 18), usdc, ("litecoin-regtest/ltc", 8)]);
 }
 
-/// A reorg took back a deposit that the client had spent in part.
+/// A reorg reverts a deposit of which 4 000 are locked for a withdrawal. The resulting overdraft
+/// isn't netted against the liabilities.
 #[test]
 fn what_a_client_owes_lowers_no_total() {
     let mut ledger = TestLedger::with_wallets();
@@ -264,7 +278,7 @@ fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
     let more = counted(&ledger, LTC_WALLET, 0, MONEY + 1);
     ledger.refused(Command::CountReserves(more), ErrorCode::ReservesState);
     ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, MONEY - 5, 5))).unwrap();
-    // A later look can't replace the one for which keys sign.
+    // A later count can't replace the one that the keys sign.
     let later = counted(&ledger, LTC_WALLET, MONEY, 0);
     assert_eq!(ledger.execute(Command::CountReserves(later)).unwrap(), []);
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
@@ -274,6 +288,7 @@ fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
 #[test]
 fn a_keys_signature_counts_for_one_epoch() {
     let mut ledger = committed();
+    // A wallet can't be proven before its balance is counted.
     let first = proven(&ledger, LTC_WALLET);
     ledger.refused(Command::ProveReserves(first), ErrorCode::ReservesState);
     let mut ledger = looked_at();
@@ -311,7 +326,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     };
     let money = Amount::new(MONEY);
     let unproven = Total { owed: money, held: Amount::ZERO, unproven: money };
-    assert_eq!(sealed.totals[&ETH], unproven, "nobody has shown that it can be spent");
+    assert_eq!(sealed.totals[&ETH], unproven, "the wallet has no signature");
     assert_eq!(sealed.reserves, Digest::sha256(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));
     let root = sealed.root;
@@ -321,7 +336,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     assert_eq!((facts.number, facts.previous), (2, root));
 }
 
-/// A signature would show the wallet's address to everybody.
+/// Publishing a signature would reveal the wallet's address.
 #[test]
 fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
     let ledger = all_proven();
@@ -331,7 +346,8 @@ fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
     assert!(manifest.contains(&Digest::sha256(signature.as_bytes()).to_string()), "{manifest}");
 }
 
-/// The published entry is next to the seal in the log, so its receipt contains the seal's hash.
+/// The published event is next to the seal in the log, so its receipt contains the seal's hash. It
+/// must therefore reveal nothing that helps to guess the seal's contents.
 #[test]
 fn hidden_totals_cannot_be_guessed_from_what_is_published() {
     let events = all_proven().execute(hide(0)).unwrap();
@@ -340,7 +356,7 @@ fn hidden_totals_cannot_be_guessed_from_what_is_published() {
     };
     let expected = Hidden { epoch: 1, user: OLA, commitments: Digest([5; 32]), root: sealed.root };
     assert_eq!(*published, Event::Reserves(expected.into()));
-    assert_eq!(sealed.totals[&LTC].held, Amount::new(MONEY), "the log has them");
+    assert_eq!(sealed.totals[&LTC].held, Amount::new(MONEY), "the log still records the totals");
     let published = String::from_utf8(published.encode().unwrap()).unwrap();
     assert!(!published.contains(&sealed.reserves.to_string()), "{published}");
 }
@@ -352,7 +368,7 @@ fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
     ledger.refused(hide(1), ErrorCode::ReservesState);
 }
 
-/// A log whose policy has opened an epoch.
+/// Returns a ledger with an epoch that the policy's daily schedule has opened.
 pub(crate) fn scheduled() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.policy.reserves_every_s = Some(86_400);

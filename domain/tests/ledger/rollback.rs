@@ -1,6 +1,10 @@
-//! A log goes on from an earlier entry: only as the governance quorum decided, only there, and only
-//! once. The certificate says where it goes on, and the quorum signs it. Each rollback has a new
-//! number, which is in the name of the log's checkpoints, so that two histories never share a name.
+//! Tests log rollbacks, in which the log continues from an earlier entry and abandons the later
+//! ones.
+//!
+//! A rollback needs a *certificate* that names that entry and is signed by the governance quorum.
+//! It is valid only at that entry, and only once. Each rollback has a new number, which becomes
+//! part of the *origin* (the log's name in its checkpoints), so two histories never share an
+//! origin.
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
@@ -8,6 +12,7 @@ use strongroom_domain::{
     governance::{LogRolledBack, RollbackSignature},
 };
 
+/// Asserts that a valid certificate is refused with `code` once `change` is applied to it.
 fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {
     let mut ledger = TestLedger::initialized();
     let mut certificate = ledger.certificate(1, &[ANN, BEN]);
@@ -15,6 +20,7 @@ fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {
     ledger.refused(Command::RollBackLog(certificate), code);
 }
 
+/// Returns `user`'s signature over the certificate's current contents.
 fn signed(certificate: &LogRolledBack, user: UserId) -> RollbackSignature {
     let key = key_of(user.0);
     let text = approval_message::rollback(&certificate.rollback, user);
@@ -69,10 +75,12 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
         );
         refused(
             |c| change(c),
-            // Checked before the signature, because the place is wrong whoever signed.
+            // The position is checked before the now stale signatures, because it is wrong
+            // regardless of who signed.
             ErrorCode::LogRollback,
         );
     }
+    // A plausible change passes those checks, but invalidates the signatures.
     refused(|c| c.rollback.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
     let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
@@ -80,6 +88,7 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
 }
 
+/// The number must exceed that of every earlier rollback, so the skipped number 1 is refused too.
 #[test]
 fn a_number_that_was_given_up_is_not_used_again() {
     let mut ledger = TestLedger::initialized();

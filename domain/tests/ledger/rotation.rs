@@ -1,6 +1,10 @@
-//! Rotations: what a quorum must approve, that everything in a wallet goes to its successor, and
-//! that no account pays but the one for the fees. Nobody approves a rotation transfer by itself. So the log accepts
-//! only rotation transfers to the approved successor, within the approved fees.
+//! Tests key rotation, in which all of a wallet's funds move to a *successor* wallet with a new
+//! key.
+//!
+//! A quorum approves the rotation as a whole: the successor, the fee account, the max fee per
+//! transfer and the total fee budget. The *rotation transfers* that move the funds get no approvals
+//! of their own, so the log accepts them only to that successor and within those fees. No account
+//! other than the fee account is charged.
 
 use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
@@ -20,21 +24,25 @@ const OTHER_LTC: WalletId = WalletId(Uuid::from_u128(0xc03));
 const NEW_FROST: KeyId = KeyId(Uuid::from_u128(0xc11));
 const NEW_TOKEN: KeyId = KeyId(Uuid::from_u128(0xc12));
 const OTHER_FROST: KeyId = KeyId(Uuid::from_u128(0xc13));
-/// A client with money, who pays no fee.
+/// A funded account of another client, which a rotation must never charge.
 const BYSTANDER: AccountId = AccountId(Uuid::from_u128(0xc21));
 
 fn rotation_proposal(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xc80 + n))
 }
 
+/// Returns the address in [`NEW_LTC`] that receives rotation transfers.
 fn to_ltc() -> Address {
     address("rltc1qsuccessor")
 }
 
+/// Returns the address in [`NEW_ETH`] that receives rotation transfers.
 fn to_eth() -> Address {
     address("0xSuccessor")
 }
 
+/// Returns the default rotation of `wallet`, with a max fee of 1 000 and a total fee budget of 2
+/// 000.
 fn rotation(wallet: WalletId) -> Rotation {
     let (successor, fee_account) =
         if wallet == LTC_WALLET { (NEW_LTC, LTC_ACCOUNT) } else { (NEW_ETH, ETH_ACCOUNT) };
@@ -49,12 +57,14 @@ fn propose(ledger: &TestLedger, n: u128, rotation: Rotation) -> Command {
     Command::Propose { proposal, subject, initiator: INITIATOR, expires_at: ledger.in_an_hour() }
 }
 
+/// Proposes `rotation` as proposal `n`, and approves it.
 fn rotate(ledger: &mut TestLedger, n: u128, rotation: Rotation) {
     ledger.execute(propose(ledger, n, rotation)).unwrap();
     ledger.approve(rotation_proposal(n), &[ANN, BEN]);
 }
 
-/// Two wallets with money, and three that can succeed them.
+/// Returns a ledger with two funded wallets, three empty wallets that can succeed them, and 50 000
+/// in [`BYSTANDER`].
 fn ready() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     let plan = |key, plan: CeremonyPlan| CeremonyPlan { key, ..plan };
@@ -89,7 +99,8 @@ fn ready() -> TestLedger {
     ledger
 }
 
-/// A rotation transfer of everything that is free.
+/// Builds rotation transfer `n` of all the wallet's unreserved native funds. Uses the default
+/// [`rotation`] if none is approved.
 fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRequested {
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
     let (utxos, amount) = match &active_wallet.funds {
@@ -127,6 +138,7 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRe
     InternalRequested { intent, internal }
 }
 
+/// Returns the UTXOs or the account nonce that the approved transfer `n` spends.
 fn spends(ledger: &TestLedger, n: u8) -> Spends {
     let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
     let wallet = ledger.state.wallets[&request.intent.wallet].active().unwrap();
@@ -136,7 +148,8 @@ fn spends(ledger: &TestLedger, n: u8) -> Spends {
     }
 }
 
-/// As [`rotation-transfer`], for so much of the wallet with a balance.
+/// Builds the request for a [`rotation_transfer`] from the Ethereum wallet, with the given amount
+/// and max fee.
 fn rotation_transfer_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128) -> Command {
     let mut requested = rotation_transfer(ledger, n, ETH_WALLET);
     (requested.intent.amount, requested.intent.max_fee) =
@@ -144,13 +157,14 @@ fn rotation_transfer_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128)
     Command::RequestInternalTransfer(requested)
 }
 
+/// Builds the command that authorizes the first attempt of transfer `n`.
 fn authorize(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
     let attempt = attempt_of(wallet, 1);
     let spends = spends(ledger, n);
     Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }
 }
 
-/// The network took 500, as the attempt said.
+/// Builds the confirmation of transfer `n`, with the attempt's fee of 500 subtracted from `amount`.
 fn arrived(n: u8, amount: Amount) -> Command {
     let Command::ConfirmTransfer { transfer, confirmed, .. } =
         confirm(n, 1, amount.units() - 500, None)
@@ -161,7 +175,7 @@ fn arrived(n: u8, amount: Amount) -> Command {
     Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }
 }
 
-/// Carries out a rotation transfer, and returns its amount.
+/// Takes a rotation transfer from request to confirmation, and returns its amount.
 fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     let requested = rotation_transfer(ledger, n, wallet);
     let amount = requested.intent.amount;
@@ -174,7 +188,7 @@ fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     amount
 }
 
-/// A log with every event of a rotation.
+/// Returns a ledger with every event of a rotation, for the golden tests.
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = ready();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
@@ -189,10 +203,12 @@ fn account_total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
+/// Returns the balance of the wallet's custody account in the double-entry ledger.
 fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
     ledger.debit_balance(LedgerAccount::Custody(wallet))
 }
 
+/// Returns the wallet's native funds, both free and reserved.
 fn funds(ledger: &TestLedger, wallet: WalletId) -> i128 {
     let amount = match &ledger.state.wallets[&wallet].active().unwrap().funds {
         Funds::Utxos(utxos) => {
@@ -269,7 +285,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
         ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
         balanced(&ledger);
         let steps = [authorize(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
-        // A reorg undoes it, and then it confirms again.
+        // The transfer confirms, is reverted by a reorg, and confirms again.
         let undone = Command::RevertTransfer { transfer: transfer(n) };
         let ends = [arrived(n, amount), undone, arrived(n, amount)];
         for step in steps.into_iter().chain(ends) {
@@ -337,7 +353,7 @@ fn a_rotation_transfer_delivers_at_least_20_times_what_it_may_cost() {
         );
     }
     ledger.execute(rotation_transfer_of(&ledger, 1, 21_000, 1_000)).unwrap();
-    // Later transactions can't cost more either, whether fee bump, cancellation or child.
+    // The max fee also caps later attempts: fee bumps, cancellations and CPFP children.
     ledger.execute(authorize(&ledger, 1, ETH_WALLET)).unwrap();
     let Command::AuthorizeAttempt { attempt, spends, .. } = ledger.attempt(1, 2) else {
         unreachable!()
@@ -352,8 +368,9 @@ fn all_rotation_transfers_of_a_rotation_cost_no_more_than_users_approved() {
     let mut ledger = ready();
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
     rotate(&mut ledger, 1, total(1_900));
-    // A rotation transfer counts with its max fee while it is under way, and then with the highest fee that an
-    // attempt was authorized for: 500. What the server says afterwards doesn't count.
+    // An in-flight rotation transfer counts with its max fee. A completed one counts with the
+    // highest fee that any attempt was authorized for (500), not with the fee that the server
+    // reports afterwards (1).
     for n in 1..=2 {
         ledger.execute(rotation_transfer_of(&ledger, n, 30_000, 1_000)).unwrap();
         ledger.refused(rotation_transfer_of(&ledger, 10, 30_000, 1_000), ErrorCode::Budget);
@@ -373,13 +390,14 @@ fn all_rotation_transfers_of_a_rotation_cost_no_more_than_users_approved() {
     }
     assert_eq!(ledger.state.budgets[&ETH_WALLET].authorized(), Amount::new(1_000));
     ledger.refused(rotation_transfer_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
-    // Earlier rotation transfers count towards the total, so a second rotation needs a higher one.
+    // Earlier rotation transfers count toward the total, so a second rotation needs a larger
+    // budget.
     ledger.refused(propose(&ledger, 2, total(1_999)), ErrorCode::RotationInvalid);
     rotate(&mut ledger, 2, total(2_000));
     ledger.execute(rotation_transfer_of(&ledger, 4, 30_000, 1_000)).unwrap();
 }
 
-/// Returns the account's own address in the successor, which is on no allowlist.
+/// Derives the account's own deposit address in the successor, which is on no allowlist.
 fn own_address(ledger: &mut TestLedger) -> Address {
     let own = address("rltc1qown");
     let path = AddressPath { branch: Branch::Deposit, index: 0 };
@@ -388,6 +406,7 @@ fn own_address(ledger: &mut TestLedger) -> Address {
     own
 }
 
+/// A late deposit of 20 999 is one unit too small for a rotation transfer at the approved max fee.
 #[test]
 fn what_rotation_transfers_leave_is_paid_out_after_an_ordinary_approval() {
     let mut ledger = ready();
@@ -400,7 +419,8 @@ fn what_rotation_transfers_leave_is_paid_out_after_an_ordinary_approval() {
     };
     assert_eq!(left(&ledger), Some(Amount::new(20_999)));
     ledger.execute(Command::RetireKey { wallet: LTC_WALLET }).unwrap();
-    // More than there is, and an address that is neither on the allowlist nor the account's own.
+    // Refused: more than the remainder, and a destination that is neither allowlisted nor the
+    // account's own address.
     ledger.refused(ledger.request(2, LTC_WALLET, 21_000), ErrorCode::WalletRotated);
     let to = |ledger: &TestLedger, n, destination: Address| {
         let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
@@ -460,12 +480,12 @@ fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
     ledger.refused(ledger.request(6, LTC_WALLET, 1_000), ErrorCode::WalletRotated);
     let next = derive(LTC_WALLET, address("rltc1qnext"), Branch::Deposit, 2);
     ledger.refused(next, ErrorCode::WalletRotated);
-    // A transfer that was approved before can finish.
+    // A transfer approved before the rotation can still complete.
     ledger.execute(ledger.attempt(5, 1)).unwrap();
     ledger.authorized(5, 1).unwrap();
 }
 
-/// It still rotation transfers late deposits.
+/// A retired key still signs rotation transfers for late deposits.
 #[test]
 fn a_key_is_retired_once_its_wallet_is_swept() {
     let mut ledger = ready();
@@ -502,6 +522,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         request.intent.subtract_fee = false;
         Command::RequestInternalTransfer(request)
     };
+    // Below the token's `min_sweep` of 100, and above the wallet's balance.
     for wrong in [99, 1_001] {
         ledger.refused(token(&ledger, wrong), ErrorCode::InternalTransfer);
     }
@@ -515,8 +536,8 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         active_wallet.funds.free(tokens::usdc()).units()
     };
     assert_eq!((free(ETH_WALLET), free(NEW_ETH)), (0, 1_000));
-    assert_eq!(account_total(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");
-    // The transaction pays the successor's address, but it is nobody's deposit.
+    assert_eq!(account_total(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is charged");
+    // The transaction pays the successor's address, but must not be credited as a deposit.
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);
     let place = format!("{}#3", signed.transaction);

@@ -1,5 +1,6 @@
-//! Policies in the whole ledger: requests are decided, recorded and counted, and every reader
-//! decides them again.
+//! Tests policy rules against the whole ledger: how a withdrawal request is evaluated, recorded and
+//! counted toward velocity limits, and how signers and verifiers re-evaluate it instead of trusting
+//! the server's decision.
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
@@ -18,6 +19,7 @@ use uuid::Uuid;
 
 const DAY: u64 = 86_400;
 
+/// Returns a per-client velocity limit over 24 hours, with the ID `a-day`.
 fn a_day(max: VelocityLimit) -> PolicyRule {
     rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max })
 }
@@ -26,7 +28,7 @@ fn two_a_day() -> PolicyRule {
     a_day(VelocityLimit::Count { transfers: 2 })
 }
 
-/// An institution whose policy has these further rules.
+/// Returns a funded ledger whose policy also contains `rules`.
 fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.policy.rules.extend(rules);
@@ -35,12 +37,14 @@ fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     ledger.create_wallets().fund()
 }
 
-/// Requests transfer `n`, and returns the events: three if the policy allows it, and two if it refuses.
+/// Requests transfer `n` and returns its events: three if the policy allows it, and two if the
+/// policy refuses it.
 fn ask(ledger: &mut TestLedger, n: u8, amount: u128) -> Vec<Event> {
     let request = ledger.request(n, LTC_WALLET, amount);
     ledger.execute(request).unwrap()
 }
 
+/// Extracts the [`Requested`] event from a request's events.
 fn requested(events: &[Event]) -> Requested {
     match &events[0] {
         Event::Transfer(TransferEvent::Requested(requested)) => requested.clone(),
@@ -48,6 +52,8 @@ fn requested(events: &[Event]) -> Requested {
     }
 }
 
+/// Asserts that the events record a refusal with `code` whose reason begins with `id`, the refusing
+/// rule's ID.
 pub(crate) fn refused_by(events: &[Event], code: ErrorCode, id: &str) {
     let [_, Event::Transfer(TransferEvent::Refused(Refused { code: refused_by, reason }))] = events
     else {
@@ -57,6 +63,8 @@ pub(crate) fn refused_by(events: &[Event], code: ErrorCode, id: &str) {
     assert!(reason.starts_with(id), "{reason}");
 }
 
+/// Builds the command with which a security officer tightens the policy immediately, without a
+/// quorum.
 pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -> Command {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
@@ -64,7 +72,8 @@ pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -
     Command::TightenPolicy { policy, user: OLA }
 }
 
-/// A log in which the kinds of rules that other histories lack allow and refuse transfers.
+/// Returns a ledger for the golden tests, in which the kinds of rules that other histories lack
+/// allow and refuse transfers.
 pub(crate) fn allowed_and_refused() -> TestLedger {
     let for_ether =
         |rule| PolicyRule { scope: Scope { assets: [ETH].into(), ..Scope::default() }, ..rule };
@@ -96,7 +105,7 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
     for id in ["a-day", "permitted", "known", "two-agree", "fee-ltc", "maker-not-checker"] {
         assert!(rules.contains(&label(id)), "{id}");
     }
-    assert!(!rules.contains(&label("fee-eth")), "what was not asked is not listed");
+    assert!(!rules.contains(&label("fee-eth")), "a rule that did not apply is not listed");
     let votes = ledger.state.proposals[&transfer_proposal(1)].votes().unwrap();
     let Subject::Transfer(ProposedTransfer { rules: told, .. }) = &votes.opened.subject else {
         panic!()
@@ -136,6 +145,8 @@ fn the_amounts_tier_decides_the_quorum() {
     refused_by(&ask(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts (tiers): ");
 }
 
+/// Usage is counted in hourly buckets, so a request counts until its whole hour has left the
+/// window.
 #[test]
 fn a_request_stops_counting_a_window_after_its_hour() {
     let mut ledger = book_with_rules([two_a_day()]);
@@ -153,6 +164,7 @@ fn a_request_stops_counting_a_window_after_its_hour() {
 
 #[test]
 fn a_transfer_that_comes_to_nothing_stops_counting() {
+    // Canceled, rejected, stopped by a security officer, failed and expired.
     let ends: [&dyn Fn(&mut TestLedger); 5] = [
         &|ledger| {
             drop(ledger.execute(Command::CancelProposal {
@@ -201,7 +213,8 @@ fn a_confirmed_transfer_counts_for_the_whole_window() {
     refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 
-/// Only the server says which signed transaction has confirmed, so the payment counts in any case.
+/// Only the server reports which signed transaction confirmed, so a signed withdrawal counts
+/// regardless of that report.
 #[test]
 fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
     let mut ledger = book_with_rules([two_a_day()]);
@@ -226,13 +239,13 @@ fn later_payments_do_not_count_against_an_earlier_one() {
     for n in [2, 3] {
         ask(&mut ledger, n, 1_000);
     }
-    // The approval has expired by now, so a clock that is a day behind judges it.
+    // The approval has expired by now, so check it with a signer's clock that is a day behind.
     let earlier = ledger.now.micros() - DAY * 1_000_000;
     let now = Timestamp::from_micros(earlier);
     ledger.audited.authorized(transfer(1), 1, now).map(drop).unwrap();
 }
 
-/// How an officer changes the policy, and the rule by which signers then refuse.
+/// A policy change by a security officer, and the code with which signers then refuse.
 type Change<'a> = (&'a dyn Fn(&mut Policy), ErrorCode);
 
 #[test]
@@ -315,9 +328,10 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     refused_by(&ask(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
     ledger.now = in_force.plus_seconds(3_600);
     assert_eq!(ask(&mut ledger, 3).len(), 3);
-    assert_eq!(self::ask(&mut ledger, 4, 1_000).len(), 3, "the old one never had to wait");
+    assert_eq!(self::ask(&mut ledger, 4, 1_000).len(), 3, "an existing destination has no cooling-off");
 }
 
+/// Builds a current LTC price in US cents, signed by the policy's price source.
 pub(crate) fn quote(ledger: &TestLedger, minor_units: u128) -> Command {
     let minor_units = Amount::new(minor_units);
     let at = ledger.now;
@@ -327,6 +341,8 @@ pub(crate) fn quote(ledger: &TestLedger, minor_units: u128) -> Command {
     Command::QuotePrice(Quoted { asset, currency, minor_units, at, signature })
 }
 
+/// Returns a rule that allows only withdrawals worth at most one US cent, and therefore needs a
+/// price.
 fn up_to_a_cent() -> PolicyRule {
     let tier = ApprovalTier { up_to: Amount::new(1), require: Vec::new(), delay_s: 0 };
     rule("small", Tiers { measure: Measure::ReferenceValue, tiers: vec![tier] })
@@ -360,7 +376,7 @@ fn a_new_price_changes_nothing_for_approved_transfers() {
     ledger.authorized(1, 1).unwrap();
 }
 
-/// A hostile server writes another decision than the rules make.
+/// A compromised server records a decision that differs from the result of evaluating the policy.
 #[test]
 fn a_forged_decision_is_refused() {
     let mut ledger = book_with_rules([two_a_day(), up_to_a_cent()]);

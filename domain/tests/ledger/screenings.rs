@@ -1,8 +1,10 @@
-//! Transfers and deposits that wait for compliance, and what a hostile server can't do about them.
+//! Tests compliance screening of withdrawals and deposits, including against a compromised custody
+//! server.
 //!
-//! The compliance server signs its results, and the custody server records them. So a hostile custody
-//! server can hide a result, but can't invent one or use it for another payment. Signers require
-//! recent results, so hiding a refusal doesn't help for long.
+//! A policy rule can require a *check*, such as the Travel Rule or a screening service. The
+//! compliance server signs each result, and the custody server records it. A compromised custody
+//! server can therefore withhold a result, but can't forge one or reuse it for another transfer.
+//! Signers require recent results, so withholding a refusal works only briefly.
 
 use crate::{
     commands::{seen, txid},
@@ -28,13 +30,14 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// The compliance server.
+/// The compliance server's service account.
 pub(crate) const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 const HOUR: u64 = 3_600;
-/// The highest age of a result.
+/// The maximum age of a screening result, in seconds.
 const FRESH_S: u64 = 600;
 
-/// An institution with a compliance server. Two users answer for it, and three lift freezes.
+/// Returns a funded ledger with an enrolled compliance server. Compliance decisions need two
+/// approvals, and lifting a freeze needs three.
 pub(crate) fn book_with_compliance_server() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.compliance = quorum(2, "treasury");
@@ -53,13 +56,14 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
     ledger
 }
 
-/// An institution whose compliance server must clear everything.
+/// Returns a ledger in which every withdrawal and deposit must pass the Travel Rule check.
 pub(crate) fn book_with_travel_rule() -> TestLedger {
     let mut ledger = book_with_compliance_server();
     require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     ledger
 }
 
+/// Tightens the policy with a rule named `id` that requires `check`.
 pub(crate) fn require_check(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
     let mut policy = standing_policy(ledger);
     policy.version += 1;
@@ -67,7 +71,7 @@ pub(crate) fn require_check(ledger: &mut TestLedger, id: &str, check: ScreeningC
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
 }
 
-/// Signs a result as the compliance server, which counts for a day.
+/// Returns a Travel Rule result that the compliance server signed at `at`, valid for a day.
 pub(crate) fn signed_by_server(
     ledger: &TestLedger,
     at: Timestamp,
@@ -83,6 +87,7 @@ pub(crate) fn signed_by_server(
     )
 }
 
+/// Signs `result` with the compliance server's key, replacing its previous signature.
 pub(crate) fn sign_result(ledger: &TestLedger, result: ScreeningResult) -> ScreeningResult {
     let ScreeningAuthor::Server { until, signed } = &result.author else { unreachable!() };
     let signature =
@@ -98,6 +103,8 @@ fn about(n: u8) -> ScreeningSubject {
     ScreeningSubject::Transfer(transfer(n))
 }
 
+/// Records a Travel Rule result, after advancing the clock so that it is newer than the previous
+/// one.
 fn record_result(ledger: &mut TestLedger, about: ScreeningSubject, verdict: ScreeningVerdict) {
     ledger.wait(1);
     ledger
@@ -109,7 +116,7 @@ fn is_pending_screening(ledger: &TestLedger, n: u8) -> bool {
     matches!(ledger.state.transfers[&transfer(n)], Transfer::PendingScreening(_))
 }
 
-/// The money that the client on Litecoin can't use at the moment.
+/// Returns the amount locked in the Litecoin account.
 fn held(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().units()
 }
@@ -122,7 +129,7 @@ fn refuse(n: u8) -> Command {
     Command::RefuseTransfer { transfer: transfer(n) }
 }
 
-/// Transfer `n`, cleared, approved and with a first attempt.
+/// Requests, clears and approves transfer `n`, and authorizes its first attempt.
 fn signing(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
     record_result(ledger, about(n), ScreeningVerdict::Clear);
@@ -131,7 +138,8 @@ fn signing(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.attempt(n, 1)).unwrap();
 }
 
-/// A log with every event that compliance causes.
+/// Returns a ledger for the golden tests, with a screened withdrawal and a deposit that is pending
+/// screening.
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
@@ -165,7 +173,7 @@ fn a_cleared_transfer_is_approved_and_signed_as_before() {
     assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
 
-/// The server could hide newer results, or show old ones again.
+/// A compromised server could withhold newer results or replay old ones.
 #[test]
 fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     let mut ledger = book_with_travel_rule();
@@ -181,7 +189,8 @@ fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningRefused);
 }
 
-/// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
+/// A compromised server shows the compliance server a forked log in which the transfer has
+/// different details.
 #[test]
 fn a_result_counts_only_for_the_payment_that_compliance_saw() {
     let mut ledger = book_with_travel_rule();
@@ -193,7 +202,8 @@ fn a_result_counts_only_for_the_payment_that_compliance_saw() {
     shown.execute(Command::RecordScreening(result)).unwrap();
 }
 
-/// Once users know that it was compromised, they remove it.
+/// Users remove a compliance server when they learn that it was compromised, so its earlier results
+/// must stop counting.
 #[test]
 fn responses_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
@@ -228,7 +238,8 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
     }
 }
 
-/// A log with every end of a transfer that waits for compliance.
+/// Returns a ledger in which transfers that were pending screening have been refused, canceled and
+/// expired.
 pub(crate) fn ended() -> TestLedger {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(3, LTC_WALLET, 1_000)).unwrap();
@@ -253,7 +264,8 @@ fn an_uncleared_transfer_ends_by_expiry_or_by_its_initiator() {
     assert_eq!(held(&ended()), 0);
 }
 
-/// It can't respond about anything else.
+/// Refuses results that were altered after signing, come from another author, concern an unknown
+/// transfer, are dated in the future or are replayed.
 #[test]
 fn only_the_compliance_server_responds_to_open_checks() {
     let mut ledger = book_with_travel_rule();
@@ -328,7 +340,8 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
     );
 }
 
-/// A log in which an officer agrees to clear a transfer.
+/// Returns a ledger with a proposal to clear a transfer manually, which has one of its two
+/// approvals.
 pub(crate) fn cleared_by_officers() -> TestLedger {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -337,10 +350,12 @@ pub(crate) fn cleared_by_officers() -> TestLedger {
     ledger
 }
 
+/// Builds proposal `n` to clear the Travel Rule check manually.
 fn by_hand(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
     ask_officers(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
+/// Builds a compliance officer's proposal `n` to clear `check` manually.
 pub(crate) fn ask_officers(
     ledger: &TestLedger,
     n: u128,
@@ -350,6 +365,7 @@ pub(crate) fn ask_officers(
     ask_by_compliance(ledger, n, ProposedScreening { about, check, record: Digest([6; 32]) }.into())
 }
 
+/// Builds proposal `n`, initiated by the compliance officer [`COM`].
 pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let Command::Propose { proposal, subject, expires_at, .. } = propose(ledger, n, subject) else {
         unreachable!()
@@ -372,7 +388,7 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
     let may_ask =
         |initiator, change| governance.may_ask(initiator, &Subject::Users(change)).is_ok();
     assert!(may_ask(SERVER, add(COM, &passkey)));
-    assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is no compliance officer");
+    assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is not a compliance officer");
     assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
     assert!(!may_ask(SERVER, UserChange::Remove { user: COM }));
     assert!(!may_ask(COM, add(COM, &passkey)), "the role alone isn't enough");
@@ -401,7 +417,8 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     ledger.approve(proposal_id(1), &[CAT]);
     ledger.execute(clear(1)).unwrap();
-    // A service that works again can't take this back, but it can refuse.
+    // A screening service that recovers can't reset a manual clearance to waiting, but it can still
+    // refuse.
     ledger.wait(1);
     let waiting =
         signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
@@ -434,6 +451,7 @@ fn a_clear_address_counts_for_its_own_client_only() {
     ledger.execute(clear(1)).unwrap();
 }
 
+/// Returns the Litecoin account's total balance.
 fn total(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().total.units()
 }
@@ -459,7 +477,7 @@ fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
     assert!(ledger.state.checked_deposits.is_empty());
 }
 
-/// Another transaction can pay the same address in the block that replaced the first.
+/// A different transaction can pay the same address in the replacement block.
 #[test]
 fn after_a_reorg_a_deposit_must_be_cleared_again() {
     let mut ledger = book_with_travel_rule();
@@ -483,7 +501,8 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
     );
 }
 
-/// A hostile server claims that a check is clear, or is over, although it isn't.
+/// A compromised server tries to clear, refuse or expire a pending transfer without grounds, or to
+/// record a result in the officers' name.
 #[test]
 fn forged_screenings_are_refused() {
     let mut ledger = book_with_travel_rule();
@@ -502,7 +521,6 @@ fn forged_screenings_are_refused() {
     }
 }
 
-/// Rules with another scope ask for nothing.
 #[test]
 fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let mut ledger = TestLedger::with_officers();

@@ -1,4 +1,8 @@
-//! What signers say that they run, and the builds that a quorum admits.
+//! Tests signers' build reports and the list of admitted builds.
+//!
+//! A *build* is the hash of the binary that a signer runs, which the signer reports in a signed
+//! message. A quorum can *admit* a list of builds. While that list isn't empty, only signers that
+//! have reported an admitted build get new work.
 
 use crate::{
     changes::quarantine,
@@ -25,6 +29,7 @@ use uuid::Uuid;
 const OLD: Digest = Digest([1; 32]);
 const NEW: Digest = Digest([2; 32]);
 
+/// Returns signer `n`'s signed report that it currently runs `build`.
 fn report(ledger: &TestLedger, n: u8, build: Digest) -> BuildReport {
     let running = SignerBuild { build, hsm: None };
     let text = approval_message::build_report(LOG, signer(n), &running, ledger.now);
@@ -32,26 +37,29 @@ fn report(ledger: &TestLedger, n: u8, build: Digest) -> BuildReport {
     BuildReport { running, enclave: None, at: ledger.now, signature }
 }
 
-/// The server has reached signer `n`, which runs the usual build.
+/// Builds the command that records that the server has reached signer `n`, which runs [`OLD`].
 pub(crate) fn reach(ledger: &TestLedger, n: u8) -> Command {
     Command::ReachSigner { signer: signer(n), report: report(ledger, n, OLD) }
 }
 
+/// Builds the command that records `report` as coming from signer 1.
 fn reach_first(report: BuildReport) -> Command {
     Command::ReachSigner { signer: signer(1), report }
 }
 
+/// Records that signer 1 now runs [`NEW`].
 fn update_first(ledger: &mut TestLedger) {
     ledger.wait(1);
     assert_eq!(ledger.execute(reach_first(report(ledger, 1, NEW))).unwrap().len(), 1);
 }
 
+/// Returns the governance change that admits exactly these builds.
 pub(crate) fn admit(builds: &[Digest]) -> UserChange {
     let name = |build: &Digest| (*build, label(&format!("release {}", build.0[0])));
     UserChange::ChangeBuilds { builds: builds.iter().map(name).collect() }
 }
 
-/// All four signers run the only admitted build.
+/// Returns a funded ledger in which all four signers run [`OLD`], the only admitted build.
 fn admitted() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for n in 1..=4 {
@@ -154,6 +162,8 @@ fn approvers_are_warned_if_no_signer_is_left() {
     assert!(text.contains("WARNING: 3 of 4 signers"), "{text}");
 }
 
+/// Approval messages count the signers on each build, so a quarantined signer that still counted
+/// could invalidate signed votes by reporting another build.
 #[test]
 fn a_quarantined_signer_cannot_change_the_approval_message() {
     let officer = user(OLA, &[Role::Officer], &[]);

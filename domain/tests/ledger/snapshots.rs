@@ -1,4 +1,7 @@
-//! Tests that whoever continues from a snapshot has the same state as whoever read the whole log.
+//! Tests that resuming from a snapshot gives the same state as replaying the whole log.
+//!
+//! A snapshot is the JSON serialization of [`State`] or [`VerifiedState`]. Both are round-tripped
+//! after every entry of the golden histories, which together contain every command and event type.
 
 use crate::{golden::histories, ledger::WithoutContentCheck as _};
 use std::collections::BTreeSet;
@@ -6,7 +9,7 @@ use strongroom_domain::{Digest, State, audit::VerifiedState};
 
 #[test]
 fn a_snapshot_gives_the_replayed_state_after_every_entry() {
-    // Most logs begin with the same entries.
+    // Most histories share a prefix, so check each distinct entry only once.
     let mut tried = BTreeSet::new();
     for history in histories() {
         let mut replayed = State::default();
@@ -32,7 +35,7 @@ fn an_audit_continues_from_a_snapshot_after_every_entry() {
             audited.extend(recorded).unwrap();
             if tried.insert((recorded.head.leaf, recorded.time)) {
                 let written = serde_json::to_vec(&audited).unwrap();
-                // The next entries are judged by what was read.
+                // Continue with the deserialized state, so that it verifies the following entries.
                 let read: VerifiedState = serde_json::from_slice(&written).unwrap();
                 assert!(read == audited, "not the same after {recorded:?}");
                 audited = read;

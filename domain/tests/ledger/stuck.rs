@@ -1,9 +1,13 @@
-//! Payments that don't confirm: replacements, children (CPFP), cancellations, and account nonces
-//! that later payments wait for.
+//! Tests the recovery of stuck withdrawals: fee bumps (RBF), CPFP, cancellations, nonce gaps and
+//! reorgs.
 //!
-//! On most chains a signed transaction stays valid, whatever the log says. So a replacement or a
-//! cancellation spends the same UTXOs or account nonce, and the chain decides which of them takes
-//! effect. Until then the money stays set aside.
+//! On most chains a signed transaction stays valid regardless of what the log records. A
+//! replacement or cancellation therefore spends the same UTXOs or account nonce, and the chain
+//! decides which one takes effect. The funds stay locked until then.
+//!
+//! An *attempt* is one transaction built for a transfer, numbered from 1. A *return* is an attempt
+//! that pays no recipient: a cancellation or a CPFP child. Helpers identify a transfer by its
+//! number `n`. Funded accounts start with 1 800 000 base units.
 
 use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
@@ -21,7 +25,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// The transaction id of attempt `attempt` of transfer `n`.
+/// Returns a txid that is unique to this attempt of transfer `n`.
 pub(crate) fn transaction_id(n: u8, attempt: u32) -> String {
     Digest::sha256(&[n, u8::try_from(attempt).unwrap()]).to_string()
 }
@@ -35,7 +39,7 @@ fn attempt_with_fee(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Atte
     AttemptAuthorized { fee, ..attempt_of(wallet_of(ledger, n), attempt) }
 }
 
-/// Attempt `attempt` of a payment, for `fee`.
+/// Builds the command that authorizes an attempt to pay the recipient, with the given fee.
 pub(crate) fn pay(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Command {
     let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(n, attempt) else {
         unreachable!()
@@ -47,6 +51,7 @@ pub(crate) fn pay(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Comman
     }
 }
 
+/// Builds the command that authorizes a cancellation or CPFP child as an attempt of transfer `n`.
 pub(crate) fn authorize_return(
     ledger: &TestLedger,
     n: u8,
@@ -58,6 +63,7 @@ pub(crate) fn authorize_return(
     Command::AuthorizeReturn { transfer: transfer(n), returned }
 }
 
+/// Builds the command that records an attempt as signed, with its [`transaction_id`].
 pub(crate) fn sign(n: u8, attempt: u32) -> Command {
     let signed = AttemptSigned {
         attempt,
@@ -67,12 +73,15 @@ pub(crate) fn sign(n: u8, attempt: u32) -> Command {
     Command::RecordSigned { transfer: transfer(n), signed }
 }
 
+/// Returns an attempt's single change output.
 pub(crate) fn change(n: u8, attempt: u32, amount: u128) -> Vec<Utxo> {
     let outpoint = OutPoint { txid: transaction_id(n, attempt).into(), vout: 0 };
     let path = AddressPath { branch: Branch::Change, index: 0 };
     vec![Utxo::new(outpoint, Amount::new(amount), path)]
 }
 
+/// Builds the confirmation of an attempt that paid 1 000. `cpfp` is the attempt number of its CPFP
+/// child, if any.
 pub(crate) fn confirm_attempt(
     n: u8,
     attempt: u32,
@@ -92,6 +101,7 @@ pub(crate) fn confirm_attempt(
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change }
 }
 
+/// Builds the confirmation of a cancellation attempt.
 pub(crate) fn canceled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
@@ -104,27 +114,31 @@ fn proposal_id(n: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x7000 + u128::from(n)))
 }
 
+/// Builds proposal `n`, which is numbered independently of the transfers.
 fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
     let expires_at = ledger.in_an_hour();
     Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
 
+/// Returns the subject of a proposal to raise transfer `n`'s max fee.
 fn raise(n: u8, max_fee: u128) -> Subject {
     RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(max_fee) }.into()
 }
 
+/// Returns the subject of a proposal to cancel transfer `n` on chain.
 pub(crate) fn cancel_on_chain(n: u8) -> Subject {
     CancelOnChain { transfer: transfer(n), excluded_by: None }.into()
 }
 
-/// A transaction of others has made the payment impossible.
+/// Returns the subject of a proposal to end transfer `n` because a foreign transaction (one made
+/// with the wallet's key outside Strongroom) has spent its UTXOs or account nonce.
 fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
     let excluded_by =
         Some(ForeignTransaction { transaction: transaction.into(), utxos, next_nonce: None });
     CancelOnChain { transfer: transfer(n), excluded_by }.into()
 }
 
-/// As [`excluded`], and others have used all account nonces below `next`.
+/// Like [`excluded`], where foreign transactions have used all account nonces below `next`.
 fn skipping(n: u8, next: u64) -> Subject {
     let transaction = txid(9);
     let utxos = Vec::new();
@@ -133,7 +147,7 @@ fn skipping(n: u8, next: u64) -> Subject {
     CancelOnChain { transfer: transfer(n), excluded_by }.into()
 }
 
-/// The payment's block is not on its chain any more.
+/// Builds the report that a reorg reverted transfer `n`.
 pub(crate) fn undo(n: u8) -> Command {
     Command::RevertTransfer { transfer: transfer(n) }
 }
@@ -147,7 +161,8 @@ pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subje
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-/// A payment of 1 000 with a max fee of 1 000. A node has it, with a fee of 500.
+/// Approves a withdrawal of 1 000 with a max fee of 1 000, and broadcasts its first attempt with a
+/// fee of 500.
 fn pay_and_broadcast(ledger: &mut TestLedger, n: u8, wallet: WalletId) {
     ledger.approve_transfer(n, wallet, 1_000);
     ledger.execute(pay(ledger, n, 1, 500)).unwrap();
@@ -159,32 +174,33 @@ fn status(ledger: &TestLedger, n: u8) -> &'static str {
     ledger.state.transfers[&transfer(n)].name()
 }
 
+/// Returns the state of the Ethereum wallet's funds.
 fn balance(ledger: &TestLedger) -> &Balance {
     ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap()
 }
 
-/// What the client is owed, and how much of that is set aside.
+/// Returns the total and the locked balance of the client's account in this wallet's asset.
 fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
     let active_account = ledger.state.accounts[&account].active().unwrap();
     (active_account.total.units(), active_account.locked().units())
 }
 
-/// Lets everything happen that can happen to stuck transfers, to six of them from number `n` on.
+/// Runs a fee bump, a CPFP and two cancellations, using transfer numbers from `n` to `n + 5`.
 pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
-    // It is replaced, but the first transaction confirms.
+    // The withdrawal is replaced, but the original transaction confirms.
     pay_and_broadcast(ledger, n, LTC_WALLET);
     ledger.execute(pay(ledger, n, 2, 600)).unwrap();
     ledger.execute(sign(n, 2)).unwrap();
     ledger.execute(confirm_attempt(n, 1, None, 500, change(n, 1, 7_000))).unwrap();
-    // A child pays for it.
+    // A CPFP child gets the withdrawal confirmed.
     pay_and_broadcast(ledger, n + 1, LTC_WALLET);
     ledger
         .execute(authorize_return(ledger, n + 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 500))
         .unwrap();
     ledger.execute(sign(n + 1, 2)).unwrap();
     ledger.execute(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
-    // Its max fee is raised, but then it is canceled.
+    // The max fee is raised, but then the withdrawal is canceled.
     pay_and_broadcast(ledger, n + 2, ETH_WALLET);
     propose_and_approve(ledger, n + 2, raise(n + 2, 2_000));
     propose_and_approve(ledger, n + 3, cancel_on_chain(n + 2));
@@ -192,7 +208,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     ledger.execute(sign(n + 2, 2)).unwrap();
     ledger.execute(broadcast(n + 2, 2)).unwrap();
     ledger.execute(canceled(n + 2, 2, 800, Vec::new())).unwrap();
-    // Others wait for its account nonce.
+    // An unsigned withdrawal is canceled on chain, because a later one waits for its account nonce.
     ledger.start_signing(n + 4, ETH_WALLET, 1_000);
     ledger.start_signing(n + 5, ETH_WALLET, 1_000);
     ledger.execute(authorize_return(ledger, n + 4, 2, ReturnPurpose::Cancellation, 900)).unwrap();
@@ -202,6 +218,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     ledger.execute(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
 }
 
+/// Returns a log with the events of [`play`], a reorg, a finalization and skipped nonces.
 pub(crate) fn history() -> Vec<RecordedEntry> {
     let mut ledger = TestLedger::funded();
     play(&mut ledger, 1);
@@ -215,11 +232,13 @@ pub(crate) fn history() -> Vec<RecordedEntry> {
     ledger.history
 }
 
+/// Builds the report that all of transfer `n`'s transactions have expired on chain.
 fn expire_attempts(n: u8) -> Command {
     Command::ExpireAttempts { transfer: transfer(n), expired: AttemptsExpired { block: block(n) } }
 }
 
-/// A payment that its quorum abandoned on Tron, where only time ends it.
+/// Returns a ledger with a withdrawal that a quorum canceled on Tron, which has no cancellation
+/// transaction, so the withdrawal ended only when its attempts expired.
 pub(crate) fn attempts_expired() -> TestLedger {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
@@ -239,18 +258,18 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
-    // Nobody has signed it, so nobody need agree.
+    // An unsigned withdrawal needs no quorum to end this way.
     let mut ledger = TestLedger::on(Network::TRON);
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(expire_attempts(1)).unwrap();
-    // Elsewhere a transaction stays valid.
+    // Transactions on Ethereum never expire.
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.refused(expire_attempts(1), ErrorCode::TransferState);
 }
 
-/// A compromised server hides each signature. Where payments expire within minutes, the limit of a day could then be used
-/// five times in an hour.
+/// A compromised server could withhold each signature and report the attempt as expired. Where
+/// transactions expire within minutes, it could then use a daily limit five times in an hour.
 #[test]
 fn a_payment_that_has_expired_still_counts_towards_limits() {
     let mut ledger = TestLedger::on(Network::TRON);
@@ -270,7 +289,8 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     ledger.start_signing(6, ETH_WALLET, 50_000);
 }
 
-/// Otherwise a compromised server could free the money of a payment that is still valid, with a true story about another one.
+/// Otherwise a compromised server could cite a real but unrelated transaction to release the funds
+/// of a withdrawal that is still valid.
 #[test]
 fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
     let mut ledger = TestLedger::on(Network::TRON);
@@ -306,9 +326,10 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+        // An unsigned attempt can't confirm.
         ledger.refused(confirm_attempt(1, 2, None, 600, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(sign(1, 2)).unwrap();
-        // The other transaction's change doesn't exist.
+        // The losing transaction's change doesn't exist.
         let other = change(1, 3 - winner, 7_000);
         ledger.refused(confirm_attempt(1, winner, None, fee, other), ErrorCode::WalletState);
         ledger.execute(confirm_attempt(1, winner, None, fee, change(1, winner, 7_000))).unwrap();
@@ -317,7 +338,7 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
     }
 }
 
-/// Its hold stays.
+/// The signed transaction could still confirm, so the funds stay locked.
 #[test]
 fn a_payment_with_a_signed_attempt_never_fails() {
     let mut ledger = TestLedger::funded();
@@ -354,7 +375,7 @@ fn only_its_quorum_can_raise_a_payments_max_fee() {
     }
 }
 
-/// Transfer 1, approved, whose fee comes out of its amount.
+/// Returns a ledger with the approved transfer 1, whose fee is subtracted from its amount.
 fn with_its_fee(wallet: WalletId, amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     let mut request = ledger.request(1, wallet, amount);
@@ -371,7 +392,7 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
         let mut ledger = with_its_fee(wallet, 2_500);
         ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
         ledger.execute(sign(1, 1)).unwrap();
-        // A child would spend other clients' change.
+        // A CPFP child would spend other clients' change.
         let cpfp = authorize_return(&ledger, 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 300);
         ledger.refused(cpfp, ErrorCode::AttemptState);
         ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
@@ -385,8 +406,8 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
     }
 }
 
-/// A payment to a contract can use more gas than its cancellation. What counts for nodes is the
-/// price of gas.
+/// A payment to a contract can use more gas than its cancellation, and nodes compare gas prices
+/// rather than total fees. On UTXO chains, the cancellation's total fee must be higher.
 #[test]
 fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
     let mut ledger = TestLedger::funded();
@@ -405,6 +426,7 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 999_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    // This request locks the rest of the account's balance.
     ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
     ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
@@ -465,8 +487,8 @@ fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
     ledger.refused(ledger.fail(1), ErrorCode::NonceGap);
     let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.execute(cancel.clone()).unwrap();
-    assert_eq!(ledger.execute(cancel), Ok(vec![]), "a repeated step is no news");
-    assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    assert_eq!(ledger.execute(cancel), Ok(vec![]), "the command is idempotent");
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "it has no recipient, so needs no quorum");
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 900, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 900, 2_000));
@@ -480,7 +502,7 @@ fn signers_cancel_an_unsigned_payment_without_a_quorum() {
         let mut ledger = TestLedger::funded();
         ledger.start_signing(1, wallet, 1_000);
         ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-        assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
+        assert_eq!(ledger.authorized(1, 2), Ok(()), "it has no recipient, so needs no quorum");
         ledger.refused(ledger.fail(1), ErrorCode::TransferState);
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(canceled(1, 2, 800, Vec::new())).unwrap();
@@ -495,6 +517,7 @@ fn a_nonce_that_nobody_waits_for_is_released() {
     ledger.execute(ledger.fail(1)).unwrap();
     ledger.start_signing(2, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 3, ETH_WALLET);
+    // Transfer 3 has the next nonce, so failing transfer 2 would leave a gap.
     ledger.refused(ledger.fail(2), ErrorCode::NonceGap);
 }
 
@@ -510,11 +533,11 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(undo(1)).unwrap();
         assert_eq!(status(&ledger, 1), "broadcast");
-        assert_eq!(held(&ledger, wallet), (1_800_000, 1_450), "nobody can ask for it again");
+        assert_eq!(held(&ledger, wallet), (1_800_000, 1_450), "the funds are locked again");
         if wallet == LTC_WALLET {
             assert_eq!(ledger.state.wallets[&wallet], before, "there is no change to spend");
         }
-        // Its approvals are used up.
+        // The approval is already used, so no new payment attempt can be authorized or signed.
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
         ledger.refused(ask(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
         ledger.authorized(1, 1).unwrap_err();
@@ -534,7 +557,7 @@ fn a_payments_change_is_added_only_once() {
     let twice = || confirm_attempt(1, 1, None, 450, [utxos.clone(), utxos.clone()].concat());
     ledger.refused(twice(), ErrorCode::WalletState);
     ledger.execute(confirm_attempt(1, 1, None, 450, utxos.clone())).unwrap();
-    // A reorg removes the change while another transfer has it.
+    // A reorg removes the change while another transfer has reserved it.
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     let spends = Spends::Utxos(vec![utxos[0].outpoint.clone()]);
     let transfer = transfer(2);
@@ -544,7 +567,8 @@ fn a_payments_change_is_added_only_once() {
     ledger.refused(twice(), ErrorCode::WalletState);
 }
 
-/// The higher fee is that of another attempt.
+/// After the reorg, a different attempt with a higher fee confirms. The client is charged only the
+/// original fee.
 #[test]
 fn the_institution_pays_a_higher_fee_after_a_reorg() {
     let mut ledger = TestLedger::funded();
@@ -559,7 +583,8 @@ fn the_institution_pays_a_higher_fee_after_a_reorg() {
     assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
 
-/// The higher amount is that of another attempt.
+/// After the reorg, a different attempt confirms that subtracts a lower fee and so pays the
+/// recipient more. The client is charged only the original total.
 #[test]
 fn the_institution_pays_a_higher_amount_after_a_reorg() {
     let mut ledger = with_its_fee(ETH_WALLET, 1_900);
@@ -578,7 +603,8 @@ fn the_institution_pays_a_higher_amount_after_a_reorg() {
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
 }
 
-/// The institution paid it for a reverted payment.
+/// A second reorg restores only what the client was charged. The excess fee that the institution
+/// covered goes back to the institution.
 #[test]
 fn the_client_does_not_get_what_the_institution_paid() {
     let mut ledger = TestLedger::funded();
@@ -615,6 +641,7 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     let foreign = || excluded(1, txid(9).to_string(), Vec::new());
+    // The transfer's own transaction, a malformed txid, and an unknown transfer.
     for wrong in [
         excluded(1, transaction_id(1, 1), Vec::new()),
         excluded(1, "0x12".to_owned(), Vec::new()),
@@ -634,7 +661,7 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
     );
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");
-    // The nonce is used, so the payment can be requested again with the next one.
+    // The nonce is used up, so a new withdrawal gets the next unused one.
     assert_eq!(balance(&ledger).lowest_nonce(), 2);
     pay_and_broadcast(&mut ledger, 3, ETH_WALLET);
     assert_eq!(balance(&ledger).reserved[&transfer(3)].account_nonce, Some(2));
@@ -659,7 +686,7 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     assert_eq!(status(&ledger, 1), "failed");
     assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 0));
     let Funds::Utxos(after) = utxos(&ledger) else { unreachable!() };
-    assert_eq!(after.free, before.free, "what others have spent is gone");
+    assert_eq!(after.free, before.free, "the spent UTXOs are not released");
 }
 
 #[test]
@@ -671,14 +698,14 @@ fn payments_skip_nonces_that_others_have_used() {
     assert_eq!(balance(&ledger).reserved[&transfer(2)].account_nonce, Some(5));
 }
 
-/// The client pays no more than was approved.
+/// The client pays at most the approved max fee, and the institution pays the rest.
 #[test]
 fn the_policy_limits_the_cost_of_a_cancellation() {
     let mut ledger = TestLedger::funded();
     crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         policy.cancellation_fees.insert(Network::ETHEREUM_DEV, Amount::new(6_000));
     });
-    // Without a quorum it stays within the approved max fee.
+    // Without a quorum, the cancellation must stay within the approved max fee.
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     ledger.refused(

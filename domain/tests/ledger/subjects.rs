@@ -1,6 +1,10 @@
-//! What the log says about personal data: that some was erased or must be kept by law, and from
-//! when on backups can still be opened. So whoever restores one knows what to erase again. Each day
-//! the log also gets a hash of the access log of who read the data. It never has the data itself.
+//! Tests the log's records about data subjects' personal data. The log never contains the data
+//! itself.
+//!
+//! The compliance server records erasures, erasures deferred by law, and the date of the oldest
+//! backup that can still be decrypted, so that an operator who restores a backup knows what to
+//! erase again. Each day it also *seals* the access log (who read which data) by recording its
+//! hash.
 
 use crate::{
     golden::same_text,
@@ -17,16 +21,20 @@ use strongroom_domain::{
     },
 };
 
+/// Returns the compliance server's signature block with a placeholder signature, which [`signed`]
+/// replaces.
 fn by_server(at: Timestamp) -> ServiceAccountSignature {
     ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() }
 }
 
+/// Signs `done` as the compliance server, and wraps it in a ledger command.
 fn signed(done: subjects::Command) -> Command {
     let signature = sign(&key_of(SERVER.0), &approval_message::personal_data(LOG, &done));
     let signed = ServiceAccountSignature { signature, ..done.signed().clone() };
     Command::RecordSubject(done.with(signed))
 }
 
+/// Builds an unsigned record that the client's data for `purposes` was erased on request.
 fn erased(at: Timestamp, purposes: &[Purpose]) -> subjects::Command {
     subjects::Command::Erase(Erased {
         subject: SubjectId::from(CLIENT),
@@ -37,10 +45,12 @@ fn erased(at: Timestamp, purposes: &[Purpose]) -> subjects::Command {
     })
 }
 
+/// Builds an unsigned record that backups from before `oldest_backup` can no longer be decrypted.
 fn destroyed(at: Timestamp, oldest_backup: Timestamp) -> subjects::Command {
     subjects::Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: by_server(at) })
 }
 
+/// Builds the signed command that seals the access log up to `until`.
 fn sealed(at: Timestamp, until: Timestamp) -> Command {
     signed(subjects::Command::Seal(AccessLogSealed {
         until,
@@ -49,7 +59,7 @@ fn sealed(at: Timestamp, until: Timestamp) -> Command {
     }))
 }
 
-/// A log with every event about personal data.
+/// Returns a ledger with every event about personal data.
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = book_with_compliance_server();
     ledger.wait(1);
@@ -96,7 +106,7 @@ fn the_compliance_server_signs_a_whole_text_about_personal_data() {
     same_text("personal-data.v1.txt", &text);
 }
 
-/// Otherwise the log would tell everybody that somebody was under suspicion.
+/// Otherwise the log would reveal to every reader that the data subject was under investigation.
 #[test]
 fn an_erased_case_is_never_in_the_log() {
     let mut ledger = book_with_compliance_server();
@@ -106,7 +116,7 @@ fn an_erased_case_is_never_in_the_log() {
     );
 }
 
-/// An erasure is recorded once.
+/// Repeating the newest erasure has no effect. Older, empty and unsigned records are refused.
 #[test]
 fn only_the_compliance_server_has_an_erasure_recorded() {
     let mut ledger = book_with_compliance_server();
@@ -116,7 +126,7 @@ fn only_the_compliance_server_has_an_erasure_recorded() {
     ledger.wait(60);
     let newest = signed(erased(ledger.now, &[Purpose::Identity]));
     let count = ledger.execute(newest.clone()).unwrap().len();
-    assert_eq!((count, ledger.execute(newest)), (1, Ok(Vec::new())), "it is repeated");
+    assert_eq!((count, ledger.execute(newest)), (1, Ok(Vec::new())), "the command is idempotent");
     for at in [first, earlier] {
         ledger.refused(signed(erased(at, &[Purpose::Identity])), ErrorCode::SubjectInvalid);
     }

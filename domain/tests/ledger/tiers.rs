@@ -1,6 +1,9 @@
-//! Wallets' tiers, and air-gapped signers. A wallet is cold if its connected signers can't sign
-//! without an offline one. It is warm if the signers of hot wallets can't sign for it alone. A
-//! later wallet or participant that would make one warmer than its tier says is refused.
+//! Tests wallet tiers and air-gapped (offline) signers.
+//!
+//! A wallet is *cold* if its connected signers can't reach the threshold without an air-gapped one.
+//! It is *warm* if the signers that also serve hot wallets can't reach the threshold alone. A later
+//! wallet or key participant is refused if it would make an existing wallet warmer than its
+//! declared tier.
 
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -19,8 +22,8 @@ fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xd10 + n))
 }
 
-/// An institution in which these signers are air-gapped. It has four signers and two outside
-/// witnesses.
+/// Returns an initialized ledger with four signers and two external witnesses. The signers numbered
+/// in `offline` (from 1) are air-gapped, and `change` adjusts the governance before genesis.
 pub(crate) fn institution(
     offline: &[u8],
     change: impl FnOnce(&mut GovernanceConfig),
@@ -41,7 +44,8 @@ fn signers(numbers: &[u8]) -> Vec<SignerId> {
     numbers.iter().copied().map(signer).collect()
 }
 
-/// Makes a 2-of-3 key of these signers, and asks for a wallet of this tier.
+/// Creates a 2-of-3 multisig key with these signers, and tries to create [`WALLET`] with it in
+/// `tier`.
 pub(crate) fn wallet(
     ledger: &mut TestLedger,
     participants: &[u8],
@@ -68,6 +72,7 @@ fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
 fn another_hot_wallet_cannot_make_a_warm_one_hot() {
     let mut ledger = institution(&[], |_| ());
     wallet(&mut ledger, &[1, 2, 4], Tier::Warm).unwrap();
+    // Signers 1 and 2 hold shares of this key too, and together they can sign for the warm wallet.
     ledger.make_key(frost_plan(), 0x90);
     ledger.refused(create(LTC_WALLET, FROST_KEY, Tier::Hot), ErrorCode::WalletTier);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();
@@ -81,6 +86,8 @@ fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
     ledger.make_multisig(multisig_plan(KEY, &signers(&[3, 4])), 1, proposal_id(1));
     ledger.prove_multisig(KEY);
     ledger.execute(create(WALLET, KEY, Tier::Hot)).unwrap();
+    // After this reshare, signers 3 and 4 would serve the hot wallet and also reach the warm key's
+    // threshold.
     let joining = Some(Joining { signer: signer(4), index: 1 });
     let dropped = [signer(1)].into();
     let helpers = signers(&[2, 3]);
@@ -92,7 +99,7 @@ fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
     ledger.refused(change, ErrorCode::WalletTier);
 }
 
-/// There only signers' clocks keep a payment from being made twice.
+/// On Tron, only the signers' clocks prevent a withdrawal from being paid twice.
 #[test]
 fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
     let mut ledger = institution(&[4], |_| ());
@@ -121,7 +128,8 @@ fn an_offline_signer_holds_only_keys_that_sign_in_one_offline_session() {
     ledger.refused(request, ErrorCode::CeremonyPlan);
 }
 
-/// Offline signers would derive the same keys for both, so both wallets would have the same addresses.
+/// Air-gapped signers derive keys from the last 31 bits of the key ID, so both wallets would have
+/// the same addresses.
 #[test]
 fn a_multisig_key_whose_id_ends_like_another_ones_is_refused() {
     let mut ledger = institution(&[1, 2], |_| ());
@@ -131,7 +139,8 @@ fn a_multisig_key_whose_id_ends_like_another_ones_is_refused() {
     ledger.refused(ledger.ask_multisig(plan, 0, proposal_id(2)), ErrorCode::IdTaken);
 }
 
-/// Offline signers are no witnesses, so the others must cosign more.
+/// Air-gapped signers aren't witnesses, so more of the remaining witnesses must cosign each
+/// checkpoint.
 #[test]
 fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
     let plan = || {

@@ -1,6 +1,8 @@
-//! Tokens: who admits them, whose they are, and who pays their fees. A client has an account for each
-//! token. Networks take fees in native coins, so another account pays them: the client's own, or one
-//! of the institution that the policy names.
+//! Tests on-chain tokens (ERC-20): their admission by the policy, client accounts, and fee payment.
+//!
+//! A client has one account per token. Networks charge fees in the native asset, so a separate *fee
+//! account* pays them: either the client's own native account or the institution's gas station
+//! account, which the policy names.
 
 use crate::{
     commands::*,
@@ -25,7 +27,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 pub(crate) const CONTRACT: &str = "0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
-/// The institution's own account, for the fees of others.
+/// The institution's gas station account, which can pay fees for clients.
 pub(crate) const GAS: AccountId = AccountId(Uuid::from_u128(0x2a));
 const INSTITUTION: ClientId = ClientId(Uuid::from_u128(0x5a));
 
@@ -33,19 +35,20 @@ pub(crate) fn usdc() -> Asset {
     "ethereum-dev/usdc".parse().unwrap()
 }
 
-/// The client's account in the token.
+/// Returns the ID of the client's USDC account.
 fn token_account() -> AccountId {
     AccountId::derive(CLIENT, usdc())
 }
 
+/// Returns a funded ledger whose policy admits USDC.
 fn admitting() -> TestLedger {
     let mut ledger = TestLedger::funded();
     admit(&mut ledger, "board");
     ledger
 }
 
-/// A quorum admits the token, names who pays its fees, and lets two users of a group approve its
-/// payments.
+/// Opens [`GAS`] and enacts a policy that admits USDC, makes that account the gas station, and
+/// requires two approvals from `group` for USDC withdrawals.
 pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     let account = GAS;
     let client = INSTITUTION;
@@ -67,6 +70,7 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     });
 }
 
+/// Returns USDC deposit `n`, as a node reports it.
 fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (_, usual) = seen(ETH_WALLET, n, amount);
     let seen = DepositSeen {
@@ -78,12 +82,15 @@ fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     (DepositId::derive(ETH.network(), &seen.place), seen)
 }
 
+/// Records and credits USDC deposit `n`.
 pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {
     let (deposit, seen) = arrived(n, amount);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
+/// Builds the request for transfer `n`, a withdrawal of 250 USDC base units, with `change` applied
+/// to its intent.
 fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Command {
     let usual = Intent { account: token_account(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
     let intent = change(usual);
@@ -96,7 +103,7 @@ fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Com
     }
 }
 
-/// A payment of 250 with a signed transaction.
+/// Returns a ledger with a deposit of 1 000 USDC base units and a signed withdrawal of 250.
 fn sent() -> TestLedger {
     let mut ledger = admitting();
     receive(&mut ledger, 9, 1_000);
@@ -108,12 +115,13 @@ fn sent() -> TestLedger {
     ledger
 }
 
-/// What an account is owed, and how much of that is set aside.
+/// Returns an account's total and locked balance.
 fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
     let active_account = ledger.state.accounts[&account].active().unwrap();
     (active_account.total.units(), active_account.locked().units())
 }
 
+/// Returns the balance of each asset at the Ethereum wallet's omnibus address.
 fn wallet(ledger: &TestLedger) -> AssetAmounts {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
     let own = balance.at(AddressPath::OMNIBUS);
@@ -134,7 +142,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     ledger.refused(another, ErrorCode::AccountState);
 }
 
-/// Otherwise a hostile server could credit a token's base units as wei.
+/// Otherwise a compromised server could credit a token's base units as wei.
 #[test]
 fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let mut ledger = TestLedger::funded();
@@ -152,7 +160,7 @@ fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
     TestLedger::funded().refused(Command::SeeDeposit { deposit, seen }, ErrorCode::TokenUnknown);
 }
 
-/// Each account pays in its own asset.
+/// The token account pays the amount, and the native account pays the fee.
 #[test]
 fn a_token_and_its_fee_are_paid_by_two_accounts() {
     let mut ledger = sent();
@@ -196,9 +204,10 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     for wrong in [account, token_account()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
     }
-    // This account may, but it has nothing yet.
+    // The gas station account is allowed to pay, but it is still empty.
     ledger.refused(pay(&ledger, 1, with_fee_account(GAS)), ErrorCode::AccountOverdraw);
     ledger.execute(pay(&ledger, 1, with_fee_account(ETH_ACCOUNT))).unwrap();
+    // The gas station account doesn't pay for withdrawals of the native asset.
     let own = ledger.request(2, ETH_WALLET, 1_000);
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } = own else {
         panic!()
@@ -223,7 +232,7 @@ fn a_frozen_client_pays_no_fees_for_others() {
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
 }
 
-/// Its amount can't include its fee either.
+/// The fee can't be subtracted from a token amount either.
 #[test]
 fn a_token_is_not_paid_to_its_own_contract() {
     let mut ledger = admitting();
@@ -246,10 +255,10 @@ fn signers_refuse_a_token_that_was_closed_since() {
     });
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
-    assert_eq!(has(&ledger, token_account()).0, 1_005, "what arrives is still the client's");
+    assert_eq!(has(&ledger, token_account()).0, 1_005, "deposits are still credited");
 }
 
-/// The wallet lacks it on the chain.
+/// Reconciliation has found less of the token on chain than the ledger records.
 #[test]
 fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     let mut ledger = admitting();

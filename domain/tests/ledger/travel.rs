@@ -1,5 +1,9 @@
-//! What the log says about counterparty VASPs, about addresses that clients control, and about deposits that their
-//! client doesn't get.
+//! Tests the log's Travel Rule records: counterparty VASPs, proofs that a client controls an
+//! address, and held deposits.
+//!
+//! A *held* deposit is credited to a restricted account of its own instead of the client's usual
+//! account. It can be withdrawn only to the address that the compliance quorum approved, for
+//! example to return it to its sender.
 
 use crate::{
     book_transfers,
@@ -27,9 +31,10 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 const DAY_S: u64 = 86_400;
-/// On the allowlist.
+/// The return address of held deposits. It is on the allowlist.
 const SENDER: &str = "rltc1qexchange";
 
+/// Returns a valid counterparty VASP whose review is due in a year.
 fn counterparty_vasp(ledger: &TestLedger) -> Counterparty {
     Counterparty {
         lei: label("529900T8BM49AURSDO55"),
@@ -42,6 +47,7 @@ fn counterparty_vasp(ledger: &TestLedger) -> Counterparty {
     }
 }
 
+/// Builds proposal `n` to hold `deposit` for return to the address `to`.
 fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> Command {
     let ending = HeldOutcome::Returned;
     let to = address(to);
@@ -49,7 +55,8 @@ fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> C
     ask_by_compliance(ledger, n, HoldDeposit { deposit, ending, to, record }.into())
 }
 
-/// A deposit that went back to its sender's institution, which was admitted.
+/// Returns a ledger with an admitted counterparty VASP, and a deposit of 5 000 that is held for
+/// return to [`SENDER`].
 fn returned() -> (TestLedger, DepositId) {
     let mut ledger = book_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
@@ -57,6 +64,7 @@ fn returned() -> (TestLedger, DepositId) {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    // A deposit can be held only after it is confirmed.
     ledger.refused(hold_deposit(&ledger, 2, deposit, SENDER), ErrorCode::DepositState);
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.execute(hold_deposit(&ledger, 2, deposit, SENDER)).unwrap();
@@ -64,12 +72,12 @@ fn returned() -> (TestLedger, DepositId) {
     (ledger, deposit)
 }
 
-/// A log with every event of this file.
+/// Returns a ledger with an admitted counterparty and a held deposit, for the golden tests.
 pub(crate) fn everything() -> TestLedger {
     returned().0
 }
 
-/// A payment out of the deposit's own account.
+/// Builds the request for transfer 1, a withdrawal from the held deposit's restricted account.
 fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, LTC_WALLET, 1_000)
@@ -88,7 +96,7 @@ fn a_held_deposit_can_only_go_where_officers_said() {
     let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
     ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), ErrorCode::AccountRestricted);
-    // The sender's institution has confirmed another address since.
+    // The sender's VASP has since confirmed a different address.
     ledger.execute(hold_deposit(&ledger, 3, deposit, "rltc1qthief")).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.refused(pay(&ledger, deposit, address(SENDER)), ErrorCode::AccountRestricted);
@@ -108,7 +116,7 @@ fn a_held_deposit_takes_no_part_in_book_transfers() {
     }
 }
 
-/// Officers redirect it by naming another address.
+/// Compliance officers redirect a held deposit by approving a different address.
 #[test]
 fn a_payment_of_a_held_deposit_ends_if_it_is_redirected() {
     let (mut ledger, deposit) = returned();
@@ -121,11 +129,13 @@ fn a_payment_of_a_held_deposit_ends_if_it_is_redirected() {
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
 }
 
-/// The sender's institution can name another address after weeks. By then the log's readers have forgotten the sender,
-/// who could be listed.
+/// The sender's VASP may name a different address weeks later. By then the deposit is finalized and
+/// the state no longer records its sender, who could be on a sanctions list. Redirecting it
+/// therefore needs the larger quorum that lifts freezes.
 #[test]
 fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
     let (mut ledger, first) = returned();
+    // Crediting a deposit with this many confirmations finalizes the first one.
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
@@ -188,6 +198,8 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
     let right = counterparty_vasp(&ledger);
     let other = Counterparty { lei: label("506700T7Z685VUOZL877"), ..right.clone() };
     for wrong in [
+        // A wrong LEI checksum, a malformed country and host, and the TLS key and host of an
+        // admitted VASP.
         Counterparty { lei: label("529900T8BM49AURSDO56"), ..right.clone() },
         Counterparty { country: label("Austria"), ..right.clone() },
         Counterparty { host: label("https://travel.bank.example"), ..right.clone() },
@@ -204,6 +216,7 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
     assert_eq!(counterparties.at_host(&right.host, right.review_by), None, "its review is overdue");
 }
 
+/// Builds a signed screening result stating that the client controls the address [`SENDER`].
 fn own(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
     let network = LTC.network();
     let address = address(SENDER);

@@ -1,4 +1,8 @@
-//! Time locks: an approved transfer waits, and signers measure the time by their own clocks.
+//! Tests time locks, which delay a transfer after its approval, and the anomalies that approvers
+//! are shown.
+//!
+//! The policy of [`TestLedger::with_officers`] delays Litecoin withdrawals above [`WAITS_ABOVE`] by
+//! [`WAITS_S`] seconds. Signers measure the delay by their own clocks.
 
 use crate::{commands::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -6,6 +10,7 @@ use strongroom_domain::{
     proposal::{ProposedTransfer, Subject, TransferAnomaly},
 };
 
+/// The smallest amount that has a time lock.
 const LARGE: u128 = WAITS_ABOVE + 1;
 
 #[test]
@@ -27,7 +32,7 @@ fn a_small_transfer_has_no_time_lock() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
 
-/// The time that users took to approve doesn't count.
+/// Time spent waiting for approvals doesn't count toward the time lock.
 #[test]
 fn the_time_lock_begins_with_the_approval() {
     let mut ledger = TestLedger::with_officers();
@@ -40,7 +45,7 @@ fn the_time_lock_begins_with_the_approval() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
 
-/// A server whose clock is ahead can't convince a signer.
+/// A server can't shorten the time lock by setting its clock ahead.
 #[test]
 fn a_signer_measures_the_time_lock_by_its_own_clock() {
     let mut ledger = TestLedger::with_officers();

@@ -127,6 +127,7 @@ impl Scanner {
         self.visit_item_enum(&item);
     }
 
+    /// Records that the named type has a hand-written serialization.
     fn add_serialized_by_hand(&mut self, serialized: &Type) {
         if let Type::Path(serialized) = serialized {
             self.serialized_by_hand.insert(last_segment(&serialized.path));

@@ -1,4 +1,4 @@
-//! Measures the derivation of addresses, which signers do once for each address in the log.
+//! Benchmarks address derivation, which a signer performs once for every address in the event log.
 //!
 //! Run `cargo bench -p strongroom-chains --bench addresses`.
 
@@ -11,8 +11,9 @@ use strongroom_chains::address_at;
 use strongroom_domain::{AddressPath, Network, key::Protocol};
 
 const COUNT: u32 = 50_000;
-/// The base points of secp256k1 (SEC 2, section 2.4.1) and of edwards25519 (RFC 8032, section 5.1).
+/// The secp256k1 generator (SEC 2, section 2.4.1), used as the wallet's public key.
 const SECP256K1: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+/// The edwards25519 base point (RFC 8032, section 5.1), used as the wallet's public key.
 const ED25519: &str = "5866666666666666666666666666666666666666666666666666666666666666";
 
 fn main() {
@@ -29,7 +30,7 @@ fn main() {
         for index in 1..=COUNT {
             address_at(network, (protocol, &key), AddressPath::deposit(index)).unwrap();
         }
-        // The microseconds for one address are the seconds for a million.
+        // Microseconds per address equal seconds per million addresses.
         println!("{network}: {} s for a million", begun.elapsed().as_micros() / u128::from(COUNT));
     }
 }

@@ -1,9 +1,11 @@
-//! Rules that hold for all chain families. The rules of each family are tested in its own directory.
+//! Address derivation and parsing across all networks. Behavior specific to one chain family is
+//! tested in that family's directory.
 
 use crate::frost::{GroupKey, KeyPath};
 use crate::{AddressError, address_of, bitcoin, parse_address};
 use strongroom_domain::{Network, SignatureKind};
 
+/// A valid compressed secp256k1 public key.
 const KEY: [u8; 33] = {
     // The generator of secp256k1: SEC 2, 2.4.1.
     let mut key = [0x02; 33];
@@ -17,10 +19,11 @@ const KEY: [u8; 33] = {
     key
 };
 
-/// RFC 8032, section 7.1, test 1.
+/// The public key of RFC 8032, section 7.1, test 1.
 const ED25519_KEY: [u8; 32] = *b"\xd7\x5a\x98\x01\x82\xb1\x0a\xb7\xd5\x4b\xfe\xd3\xc9\x64\x07\x3a\
                                  \x0e\xe1\x72\xf3\xda\xa6\x23\x25\xaf\x02\x1a\x68\xf7\x07\x51\x1a";
 
+/// A valid public key on the curve that `network` uses.
 pub(crate) fn key(network: Network) -> &'static [u8] {
     match network.signs() {
         SignatureKind::Taproot | SignatureKind::Ecdsa => &KEY,
@@ -33,7 +36,7 @@ fn a_keys_address_is_valid_only_on_its_own_network() {
     for network in Network::ALL {
         let address = address_of(network, key(network)).unwrap();
         assert_eq!(parse_address(network, address.as_str()), Ok(address.clone()));
-        // Lightning returns funds to Bitcoin's addresses.
+        // Lightning accepts Bitcoin addresses, because the node can return its funds on chain.
         let is_elsewhere = |other: &Network| {
             other.namespace() != network.namespace() && !other.holds(network.native_asset())
         };
@@ -73,7 +76,7 @@ fn the_error_for_an_address_of_another_network_says_so() {
 /// QR codes contain Bitcoin addresses in upper case (BIP 173), and some software ignores EIP-55.
 #[test]
 fn an_address_in_either_case_gets_its_canonical_spelling() {
-    // In base58, upper and lower case are different digits.
+    // Base58 is case-sensitive.
     let in_base58 = |network: &Network| ["solana", "tron"].contains(&network.namespace());
     for network in Network::ALL.into_iter().filter(|network| !in_base58(network)) {
         let right = address_of(network, key(network)).unwrap();

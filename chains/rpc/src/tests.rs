@@ -1,4 +1,8 @@
-//! Gives clients responses that the nodes in `tests/` never give.
+//! Tests the node clients against a stub HTTP server with canned responses.
+//!
+//! This covers the incomplete, malformed and hostile responses that the nodes of the integration
+//! tests in `tests/` never produce. [`serve`] starts the stub. Unless a test uses recorded data,
+//! the block under test has height 5.
 
 mod abi;
 mod unreadable;
@@ -13,10 +17,12 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::{Credentials, Endpoint, NftCandidates, NodeError, ScanScope, ScannedBlock, connect};
 
-/// The responses to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
+/// Canned responses, each paired with a substring that selects the requests it answers. An object
+/// with a `code` field is sent as a JSON-RPC error.
 pub(crate) type Responses = Vec<(&'static str, Value)>;
 
-/// Serves the first response that fits a request, or HTTP 404.
+/// Starts a stub node that returns the first response whose substring occurs in the raw HTTP
+/// request, or 404 if there is none.
 pub(crate) async fn serve(responses: Responses) -> Endpoint {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -38,6 +44,7 @@ pub(crate) async fn serve(responses: Responses) -> Endpoint {
     Endpoint::new(&url, Credentials::None).unwrap()
 }
 
+/// Reads one complete HTTP request, including its body.
 async fn read(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     loop {
@@ -51,7 +58,8 @@ async fn read(stream: &mut TcpStream) -> String {
     }
 }
 
-/// Adds what JSON-RPC has around a response.
+/// Wraps `response` in a JSON-RPC envelope. A request without an `id` is a REST call, and gets the
+/// bare response.
 fn wrap(request: &str, response: Value) -> Value {
     let (_, body) = request.split_once("\r\n\r\n").unwrap();
     let call: Value = serde_json::from_str(body).unwrap_or_default();
@@ -65,7 +73,7 @@ fn wrap(request: &str, response: Value) -> Value {
     }
 }
 
-/// Reads block 5 from a node that responds like this. All addresses count as ours, except for those that end with 666.
+/// Reads block 5 from a stub node. Every address counts as ours, unless it ends in `666`.
 async fn block_5(
     network: Network,
     responses: Responses,
@@ -73,6 +81,7 @@ async fn block_5(
     block_5_with(network, &Tokens::default(), responses).await
 }
 
+/// Like [`block_5`], but also scans for deposits of `tokens`.
 async fn block_5_with(
     network: Network,
     tokens: &Tokens,
@@ -82,7 +91,7 @@ async fn block_5_with(
     node.block(5, tokens, &mut |address: &Address| !address.as_str().ends_with("666")).await
 }
 
-/// A policy that admits only this token.
+/// Returns the parsed `asset`, and a policy token list that admits only this token.
 fn admitted(asset: &str, id: &str) -> (Asset, Tokens) {
     let asset = asset.parse().unwrap();
     let id = id.parse().unwrap();
@@ -90,7 +99,8 @@ fn admitted(asset: &str, id: &str) -> (Asset, Tokens) {
     (asset, Tokens([(asset, token)].into()))
 }
 
-/// Several nodes can respond at one address, and some are behind. Otherwise the block's deposits would never be credited.
+/// Several nodes can share one URL, and some may lag. If an incomplete block were accepted instead
+/// of retried, its deposits would never be credited.
 #[tokio::test]
 async fn a_block_counts_only_if_the_node_has_everything_in_it() {
     let hash = "ab".repeat(32);
@@ -117,8 +127,8 @@ async fn a_block_counts_only_if_the_node_has_everything_in_it() {
 
 const USDC: &str = "0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
 
-/// Transactions 1 to 3 of a block: one of a stranger who has less than the 2^200 wei that it should pay, one that pays
-/// us 5 wei, and one that pays us 7 units of a token.
+/// Returns a block with three transactions: (1) a third party's attempt to send 2^200 wei, which
+/// fails, (2) a deposit of 5 wei, and (3) a deposit of 7 token units.
 fn evm_block() -> Value {
     let ours = format!("0x{:040x}", 0x777);
     let theirs = format!("0x{:040x}", 0x666);
@@ -137,6 +147,7 @@ fn evm_block() -> Value {
     })
 }
 
+/// Returns the receipt of transaction `number` of [`evm_block`].
 fn evm_receipt(number: u8) -> Value {
     let word = |number: u32| format!("0x{number:064x}");
     let transfer = "0xddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
@@ -150,6 +161,8 @@ fn evm_receipt(number: u8) -> Value {
     })
 }
 
+/// If `eth_getBlockReceipts` fails or is incomplete, the client falls back to individual receipts.
+/// If those are missing too, it reports the block as not yet available.
 #[tokio::test]
 async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
     let (usdc, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
@@ -168,7 +181,7 @@ async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
         (too_long, &single_receipts, true),
         (json!(receipts()[..2]), &single_receipts, true),
         (json!([]), &single_receipts, true),
-        // The node isn't ready yet, so the block is read again.
+        // The node doesn't have all receipts yet, so the caller must retry the block.
         (json!([]), &missing, false),
         (json!(receipts()[..2]), &missing, false),
         (Value::Null, &missing, false),
@@ -192,7 +205,8 @@ async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
     }
 }
 
-/// Nodes refuse the whole block to callers who don't accept its newest transactions.
+/// A node rejects the whole `getBlock` request if the block contains a transaction version that the
+/// caller doesn't accept.
 #[tokio::test]
 async fn a_solana_block_may_have_transactions_of_any_version() {
     let block = json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": 4 });
@@ -205,7 +219,8 @@ async fn a_solana_block_may_have_transactions_of_any_version() {
     assert!(block_5(Network::SOLANA, responses).await.is_ok_and(|block| block.is_some()));
 }
 
-/// A node of Ethereum where an address has 9 wei, and a token's contract returns this.
+/// Stubs an Ethereum node on which every address holds 9 wei and every contract call returns
+/// `response`.
 fn evm_balances(response: Value) -> Responses {
     let block = json!({ "number": "0x5", "hash": "ab".repeat(32) });
     vec![
@@ -216,13 +231,15 @@ fn evm_balances(response: Value) -> Responses {
     ]
 }
 
-/// Such a token's balance changes by itself.
+/// The balance of a rebasing token changes without a transfer, so wallets can't hold it. Any
+/// numeric result of a shares query identifies one. A node failure is an error rather than a
+/// verdict.
 #[tokio::test]
 async fn a_token_with_shares_is_recognized_by_any_number() {
     let fails = |message: &str| json!({ "code": -32_000, "message": message });
     for (response, expected) in [
         (json!(format!("0x{:064x}", 7)), Some(true)),
-        // OETH also returns how many credits a token has.
+        // OETH returns a second word, the credits per token.
         (json!(format!("0x{:064x}{:064x}", 7, 8)), Some(true)),
         (json!("0x"), Some(false)),
         (fails("invalid jump destination"), Some(false)),
@@ -235,6 +252,7 @@ async fn a_token_with_shares_is_recognized_by_any_number() {
     }
 }
 
+/// Like [`evm_balances`], for Tron. `response` is the contract's result in hex.
 fn tron_balances(response: &str) -> Responses {
     let header = json!({ "raw_data": { "number": 5 } });
     let id = format!("{}2b6653dc", "0".repeat(56));
@@ -247,6 +265,7 @@ fn tron_balances(response: &str) -> Responses {
     ]
 }
 
+/// Like [`evm_balances`], for Starknet. The native asset, STRK, is itself a token contract.
 fn starknet_balances(response: Value) -> Responses {
     let price = json!({ "price_in_fri": "0x1" });
     let block = json!({
@@ -262,7 +281,9 @@ fn starknet_balances(response: Value) -> Responses {
     ]
 }
 
-/// Otherwise a stranger who makes 2^130 items for a client could stop all comparisons and proofs of reserves.
+/// An oversized balance saturates, and a failed call marks only that token as unreadable. Otherwise
+/// an attacker who mints 2^130 items to a client's address could block all reconciliation and
+/// proofs of reserves.
 #[tokio::test]
 async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
     let evm = evm_balances;
@@ -312,7 +333,7 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
     }
 }
 
-/// Otherwise reconciliation would take a long scan for one whose response is lost.
+/// Otherwise reconciliation would mistake a slow scan for one whose response was lost.
 #[tokio::test]
 async fn a_scan_of_balances_reports_its_progress() {
     let starknet_address = format!("0x{:064x}", 0x777_u128 << 64);
@@ -333,12 +354,12 @@ async fn a_scan_of_balances_reports_its_progress() {
         .await
         .unwrap()
         .unwrap();
-        // Three of the four addresses were done when the client asked for the last one.
+        // Three of the four addresses were done when the client queried the last one.
         assert_eq!(node.holdings_progress().await, Ok(Some(75)), "{network}");
     }
 }
 
-/// Otherwise worthless coins of a testnet would be credited as real ones.
+/// Otherwise worthless testnet funds would be credited as mainnet deposits.
 #[tokio::test]
 async fn a_node_of_a_testnet_is_refused() {
     let tron = json!({ "blockID": format!("{}cd8690dc", "0".repeat(56)) });
@@ -353,7 +374,8 @@ async fn a_node_of_a_testnet_is_refused() {
     }
 }
 
-/// Solana's nodes return the same for a slot without a block and for one whose block they lack.
+/// Solana nodes return the same error for a skipped slot and for a block that they don't have. Only
+/// the next block's `parentSlot` distinguishes the two.
 #[tokio::test]
 async fn a_slot_has_no_block_only_if_the_next_block_says_so() {
     for (parent, is_skipped) in [(4, true), (6, false)] {
@@ -370,7 +392,9 @@ async fn a_slot_has_no_block_only_if_the_next_block_says_so() {
     }
 }
 
-/// Signers can have signed a payment twice, and then the log has another signature, which is the transaction's id.
+/// A Solana txid is the transaction's signature. If signers signed a payment twice, the txid on
+/// chain can differ from the logged one, so the client finds the transaction through the receipt
+/// account that it creates.
 #[tokio::test]
 async fn a_payment_on_solana_is_found_by_its_receipt() {
     let vectors = include_str!("../../../chains/tests/vectors/solana.json");

@@ -1,6 +1,10 @@
-//! Compares transactions with those of cardano-serialization-lib, and tries what only Cardano has: certificates,
-//! withdrawals of rewards, mints and collateral. `check/tests.rs` has what all networks share, and
-//! `tests/vectors/SOURCES.md` says where the vectors come from.
+//! Tests Cardano transactions against cardano-serialization-lib, and covers what is specific to
+//! Cardano: native tokens, expiry, and the refusal of certificates, reward withdrawals, minting and
+//! collateral.
+//!
+//! `check/tests.rs` has the cases that all networks share, and the [`ApprovedWithdrawal`] fixture,
+//! whose `judge` runs the signers' checks on a transaction. `tests/vectors/SOURCES.md` documents
+//! the sources of the vectors.
 
 use super::{
     Cardano, CardanoTxParams, Chain, address,
@@ -23,13 +27,16 @@ use strongroom_domain::{
     wallet::{Created, OutPoint, Tier, Utxo, UtxoAdded, Wallet},
 };
 
+/// The fee of every handmade transaction, in lovelace.
 const FEE: u64 = 200_000;
-/// What nodes charge for a transaction and for each of its bytes, in lovelace.
+/// The constant part of the minimum fee, in lovelace.
 const PER_TRANSACTION: u64 = 155_381;
+/// The minimum fee per byte of the transaction, in lovelace.
 const PER_BYTE: u64 = 44;
-/// The ADA that a payment of tokens takes along, in lovelace.
+/// The ADA that accompanies the tokens in a payment's output, in lovelace.
 const ALONG: u64 = 1_200_000;
 
+/// Returns the slot at [`NOW`]. A slot lasts one second.
 fn slot(chain: &Chain) -> u64 {
     let (first, began) = chain.first_slot;
     first + NOW.micros() / 1_000_000 - began
@@ -45,7 +52,7 @@ pub(crate) fn tx_params(network: Network) -> CardanoTxParams {
     }
 }
 
-/// A payment, or a cancellation, that spends these UTXOs.
+/// Returns the unsigned bytes of [`transaction`].
 pub(crate) fn unsigned(
     context: &WalletContext<'_>,
     utxos: &[Utxo],
@@ -54,6 +61,8 @@ pub(crate) fn unsigned(
     transaction(context, utxos, pays).unsigned().unwrap().into()
 }
 
+/// Builds a transaction that spends `utxos`, without using the planner. It pays the intent `pays`,
+/// or is a cancellation if that is `None`. The remainder goes to the change address.
 fn transaction(context: &WalletContext<'_>, utxos: &[Utxo], pays: Option<&Intent>) -> Transaction {
     let network = context.active_wallet.network;
     let protocol = context.key.plan.protocol;
@@ -97,6 +106,7 @@ fn lovelace(amount: Amount) -> u64 {
     amount.units().try_into().unwrap()
 }
 
+/// The contents of `cardano.json`. All its transactions share `spent`, `fee` and `ttl`.
 #[derive(Deserialize)]
 struct Vectors {
     secret: String,
@@ -108,6 +118,7 @@ struct Vectors {
     refused: Vec<Refused>,
 }
 
+/// A transaction as the reference library encodes and signs it.
 #[derive(Deserialize)]
 struct Vector {
     name: String,
@@ -117,6 +128,7 @@ struct Vector {
     raw: Bytes,
 }
 
+/// An output of a [`Vector`].
 #[derive(Deserialize)]
 struct Paid {
     to: String,
@@ -125,6 +137,7 @@ struct Paid {
     tokens: BTreeMap<String, u64>,
 }
 
+/// A transaction that the parser must refuse.
 #[derive(Deserialize)]
 struct Refused {
     name: String,
@@ -139,6 +152,7 @@ fn secret() -> SigningKey {
     SigningKey::from_bytes(&hex::decode(vectors().secret).unwrap().try_into().unwrap())
 }
 
+/// Parses a token's unit from hex: a 28-byte policy ID followed by the asset name.
 fn unit(text: &str) -> Unit {
     let bytes = hex::decode(text).unwrap();
     Unit::new(*bytes.first_chunk().unwrap(), &bytes[28..])
@@ -171,7 +185,7 @@ fn transactions_match_those_of_cardanos_library() {
         assert_eq!((&signed.raw, &signed.id), (&raw, &id), "{name}");
         assert_eq!(Cardano.check_signed(sender, &unsigned, &raw), Ok(signed));
         assert_eq!(Cardano.signatures(&raw), Some(vec![signature]));
-        assert!(Transaction::parse(raw.as_slice()).is_err(), "it has a signature");
+        assert!(Transaction::parse(raw.as_slice()).is_err(), "a signed transaction must not parse as unsigned");
         assert!(Cardano.assemble(sender, &unsigned, &[[7; 64]]).is_err());
         assert!(Cardano.assemble(sender, &unsigned, &[]).is_err());
     }
@@ -203,7 +217,8 @@ fn an_address_says_its_network_and_whether_a_script_spends() {
     assert!(crate::parse_address(test, &addresses["payee"].replace('q', "p")).is_err());
 }
 
-/// Its addresses differ in the part that stakes.
+/// A device can't derive child keys, so its addresses share the payment key and differ in the
+/// staking part.
 #[test]
 fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
     let own = secret().verifying_key().to_bytes();
@@ -214,10 +229,11 @@ fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
     assert!(addresses.iter().all(|address| address::belongs_to(Network::CARDANO, address, &own)));
     let path = AddressPath::deposit(1);
     let child = address::at(Network::CARDANO, Protocol::FrostEd25519, &own, path).unwrap();
-    assert!(!address::belongs_to(Network::CARDANO, &child, &own), "it has a key of its own");
+    assert!(!address::belongs_to(Network::CARDANO, &child, &own), "a FROST address has its own child key");
 }
 
-/// A wallet that has 1000 USDX and 5 of another token, and 10 ADA in two UTXOs.
+/// Returns a withdrawal, two UTXOs with 10 ADA in total, and the two tokens that the first UTXO
+/// holds: 1,000 USDX and 5 of another token.
 fn with_tokens() -> (ApprovedWithdrawal, Vec<Utxo>, [Asset; 2]) {
     let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
     let [usdx, other] = [("usdx", "a0"), ("other", "b0")].map(|(symbol, policy)| {
@@ -238,7 +254,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
     let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + ALONG).into()));
-    assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "two addresses pay");
+    assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "the inputs are at two addresses");
     let changed = |change: &dyn Fn(&mut Vec<Output>)| {
         let mut outputs = honest.outputs.clone();
         change(&mut outputs);
@@ -246,24 +262,24 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
     };
     let other = unit_of(&withdrawal.tokens, other).unwrap();
     let wrong = [
-        // Another token goes to the payee, or to nobody.
+        // The other token goes to the payee, or vanishes from the outputs.
         changed(&|outputs| {
             let amount = outputs[1].tokens.remove(&other).unwrap();
             outputs[0].tokens.insert(other.clone(), amount);
         }),
         changed(&|outputs| _ = outputs[1].tokens.remove(&other)),
-        // More coins than the max fee allows.
+        // More ADA accompanies the token than the max fee allows.
         changed(&|outputs| {
             (outputs[0].lovelace, outputs[1].lovelace) =
                 (ALONG + 1_000_000, outputs[1].lovelace - 1_000_000);
         }),
-        // A second output, which is somebody else's.
+        // The change goes to the payee.
         changed(&|outputs| {
             let to =
                 address::parse(Network::CARDANO, withdrawal.intent.destination.as_str()).unwrap();
             outputs[1].to = to;
         }),
-        // The wallet has no other key.
+        // The transaction names a key that is not the wallet's.
         bytes(&Transaction { keys: vec![[7; 32]], ..honest.clone() }),
     ];
     for (number, bytes) in wrong.into_iter().enumerate() {
@@ -273,7 +289,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
     }
 }
 
-/// Plans the approved payment out of a wallet with these UTXOs.
+/// Runs the planner for the withdrawal on a wallet that holds exactly `utxos`.
 fn planned(
     withdrawal: &ApprovedWithdrawal,
     utxos: &[Utxo],
@@ -303,7 +319,7 @@ fn planned(
 fn a_payment_that_needs_too_many_utxos_says_so() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
     withdrawal.intent.amount = Amount::new(105_000_000);
-    // Approves the changed intent.
+    // Called only for its side effect of approving the modified intent.
     drop(withdrawal.judge(Bytes::default()));
     let utxos: Vec<Utxo> = (1..=110).map(|number| utxo(number, 1_000_000)).collect();
     let none = planned(&withdrawal, &utxos).unwrap_err();
@@ -324,7 +340,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         withdrawal.intent.asset = if of_token { usdx } else { native };
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) =
             (Amount::new(amount), subtract_fee);
-        // Approves the changed intent.
+        // Called only for its side effect of approving the modified intent.
         drop(withdrawal.judge(Bytes::default()));
         let (planned, spends) = planned(&withdrawal, &utxos).unwrap();
         let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
@@ -336,8 +352,8 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         withdrawal.judge(planned.unsigned.clone()).unwrap();
         let read = Transaction::parse(planned.unsigned.as_slice()).unwrap();
         let size = u64::try_from(planned.unsigned.as_slice().len()).unwrap();
-        assert!(read.fee >= PER_BYTE * size + PER_TRANSACTION, "nodes would refuse it");
-        assert_eq!(read.ttl.is_none(), tier == Tier::Cold, "its signers must be visited first");
+        assert!(read.fee >= PER_BYTE * size + PER_TRANSACTION, "the fee is below the minimum");
+        assert_eq!(read.ttl.is_none(), tier == Tier::Cold, "offline signing takes too long for a TTL");
     }
 }
 
@@ -353,7 +369,8 @@ fn only_a_cold_wallets_transaction_may_never_expire() {
     }
 }
 
-/// Proofs of possession are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
+/// A proof of possession signs a 32-byte message (docs/decisions/0037-ed25519-in-shares.md), which
+/// must never parse as a transaction.
 #[test]
 fn no_transaction_is_as_short_as_a_proof_of_possession() {
     for first in 0..=u8::MAX {

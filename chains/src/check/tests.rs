@@ -1,7 +1,13 @@
-//! Runs the same hostile cases for every network. Each family provides a valid payment.
+//! Tests the checks that signers run before they sign, with the same attacks on every network.
 //!
-//! An [`ApprovedWithdrawal`] is a wallet with one approved payment. `judge` records some bytes as the payment's first attempt, as a
-//! server would, and returns the response of signers. They must refuse whatever isn't the approved payment.
+//! [`ApprovedWithdrawal`] is a wallet with one approved withdrawal, described by its *intent*.
+//! [`ApprovedWithdrawal::judge`] plays a possibly compromised server: it records arbitrary bytes as
+//! the first *attempt* (one candidate transaction of a transfer), and returns the signers' verdict.
+//! Signers must refuse anything but the approved payment, and any attempt that could take effect in
+//! addition to an earlier one.
+//!
+//! A *family* is the implementation that related networks share, such as all EVM chains. The tests
+//! of each family reuse this fixture.
 
 use super::{
     CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,
@@ -41,28 +47,31 @@ use strongroom_domain::{
     },
 };
 
-/// The generator of secp256k1: SEC 2, 2.4.1.
+/// The wallet's secp256k1 public key: the generator (SEC 2, section 2.4.1), so its private key is
+/// 1.
 const KEY: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
 const MAX_FEE: u64 = 3_000_000;
+/// The approved amount, in base units.
 const PAID: u64 = 60_000;
 
-/// The account nonce that the log has reserved for the payment. On networks without nonces it stands for this
-/// transfer, and every other number for another one.
+/// The account nonce that the log has reserved for the withdrawal. On networks without nonces, this
+/// value selects the fixture's transfer and any other value selects a different transfer.
 pub(crate) const NONCE: u64 = 7;
 const OTHER_NONCE: u64 = 8;
 
-/// RFC 8032, section 7.1, test 1.
+/// The wallet's Ed25519 public key, from RFC 8032, section 7.1, test 1.
 const ED25519_KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
 
-/// When signers check.
+/// The time at which signers run their checks.
 pub(crate) const NOW: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
 
-/// All ids are the same, because these tests don't compare them.
+/// Returns the same UUID for every ID type, because these tests don't compare IDs.
 fn id<T: FromStr<Err: Debug>>() -> T {
     "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap()
 }
 
-/// A wallet, and an approved payment without an attempt.
+/// A wallet with one approved withdrawal that has no attempt yet. Tests modify the fields to set up
+/// a scenario.
 pub(crate) struct ApprovedWithdrawal {
     pub(crate) active_wallet: ActiveWallet,
     pub(crate) key: ActiveKey,
@@ -75,6 +84,7 @@ fn native(network: Network, units: u64) -> AssetAmounts {
     [(network.native_asset(), sats(units))].into()
 }
 
+/// Returns an active key of `protocol`, with [`KEY`] or [`ED25519_KEY`] as its public key.
 fn key(protocol: Protocol) -> ActiveKey {
     let participants = Vec::new();
     let plan = CeremonyPlan { key: id(), protocol, threshold: 1, participants };
@@ -100,6 +110,7 @@ fn key(protocol: Protocol) -> ActiveKey {
     }
 }
 
+/// Returns a valid address on `network` that doesn't belong to the wallet.
 fn stranger(network: Network) -> Address {
     if network.funds() == FundsModel::NodeBalance {
         return stranger(network.native_asset().network());
@@ -114,11 +125,14 @@ fn stranger(network: Network) -> Address {
     crate::address_of(network, &other).unwrap()
 }
 
+/// The UTXOs that are reserved for the withdrawal by default.
 fn utxos() -> [Utxo; 1] {
     [utxo(1, 5_000_000)]
 }
 
 impl ApprovedWithdrawal {
+    /// Creates a hot wallet on `network`, with an approved withdrawal of [`PAID`] to a third party
+    /// and funds reserved for it.
     pub(crate) fn on(network: Network) -> Self {
         let deposits =
             |count| (0..count).map(|index| AddressPath { branch: Branch::Deposit, index });
@@ -166,6 +180,7 @@ impl ApprovedWithdrawal {
         withdrawal
     }
 
+    /// Resets the transfer to an approved withdrawal of the current intent, without attempts.
     fn approve(&mut self) {
         let internal = InternalTransfer {
             from: AddressPath::OMNIBUS,
@@ -178,11 +193,12 @@ impl ApprovedWithdrawal {
         self.transfer = Transfer::default();
         self.record(requested);
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        // The proposal of an ordinary payment is irrelevant for these tests.
+        // An internal transfer is approved without a proposal, which these tests don't need.
+        // Clearing this field turns it into an ordinary withdrawal.
         request.internal = None;
     }
 
-    /// Checks these bytes as the first attempt of an internal transfer.
+    /// Like [`Self::judge`], for an internal transfer within the wallet that spends from `from`.
     pub(crate) fn judge_internal_transfer(
         &mut self,
         from: AddressPath,
@@ -201,6 +217,8 @@ impl ApprovedWithdrawal {
         self.transfer.request().unwrap()
     }
 
+    /// Replaces the withdrawal's reservation: with `utxos` on a UTXO network, and otherwise with
+    /// the amount plus the max fee, and `account_nonce` if the network has nonces.
     pub(crate) fn reserve(&mut self, utxos: &[Utxo], account_nonce: u64) {
         let id = self.transfer_id();
         match &mut self.active_wallet.funds {
@@ -219,7 +237,7 @@ impl ApprovedWithdrawal {
         }
     }
 
-    /// Reserves this much of the native coins for the payment, on networks with accounts.
+    /// Sets the reserved amount of the native asset, on an account-based network.
     pub(crate) fn reserve_native(&mut self, units: u64) {
         let id = self.transfer_id();
         let sums = native(self.active_wallet.network, units);
@@ -233,11 +251,12 @@ impl ApprovedWithdrawal {
         self.intent.transfer
     }
 
+    /// Applies an event to the transfer without validating it, as a compromised server could.
     fn record(&mut self, event: impl Into<TransferEvent>) {
         self.transfer.evolve(&event.into(), Timestamp::EPOCH).unwrap();
     }
 
-    /// The wallet as families get it.
+    /// Returns the view of the wallet that a family's methods take.
     pub(crate) fn wallet_context(&self) -> WalletContext<'_> {
         let from = self.transfer.request().map_or(AddressPath::OMNIBUS, TransferRequest::sender);
         let transfer = Some(self.transfer_id());
@@ -253,7 +272,8 @@ impl ApprovedWithdrawal {
         SpendCondition::at(chain, self.key.plan.protocol, self.key.public_key.as_slice(), path).ok()
     }
 
-    /// A valid payment that the family built. `nonce` is [`NONCE`] or another one.
+    /// Builds a well-formed unsigned payment of `intent`, which may differ from the approved one.
+    /// Pass [`NONCE`] for this transfer, or [`OTHER_NONCE`] for another.
     fn payment(&self, intent: &Intent, utxos: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
@@ -288,7 +308,7 @@ impl ApprovedWithdrawal {
         unsigned.unwrap().to_bytes()
     }
 
-    /// Adds a token to the policy.
+    /// Adds a token to the policy, and returns its asset.
     pub(crate) fn admit(&mut self, symbol: &str, id: &str) -> Asset {
         let asset = format!("{}/{symbol}", self.active_wallet.network).parse().unwrap();
         let id = id.parse().unwrap();
@@ -297,7 +317,7 @@ impl ApprovedWithdrawal {
         asset
     }
 
-    /// A wallet for which a payment of item 7804 of a collection was approved.
+    /// Returns an approved withdrawal of item 7804 of an ERC-721 or ERC-1155 collection.
     fn with_item(standard: &str, amount: u64) -> Self {
         let mut withdrawal = Self::on(Network::ETHEREUM_DEV);
         let id = format!("{standard}:0xBC4CA0EdA7647A8aB7C2061c2E118A18a936f13D");
@@ -307,6 +327,7 @@ impl ApprovedWithdrawal {
         withdrawal
     }
 
+    /// Selects from `utxos` and builds a Bitcoin-family payment of `intent`.
     fn spend(
         &self,
         chain: &'static bitcoin::Chain,
@@ -321,7 +342,8 @@ impl ApprovedWithdrawal {
         bitcoin::build(chain, intent, &plan, CHANGE, |path| self.key_at(path)).unwrap()
     }
 
-    /// The next attempt. Its fee in the log is what the transaction costs.
+    /// Returns the event that authorizes `unsigned` as the next attempt. Its fee is the
+    /// transaction's decoded cost, or zero if decoding fails.
     fn attempt(&self, unsigned: Bytes) -> AttemptAuthorized {
         let read =
             family(self.active_wallet.network).unwrap().decode(&self.wallet_context(), &unsigned);
@@ -334,11 +356,12 @@ impl ApprovedWithdrawal {
         self.transfer.attempts().unwrap()
     }
 
+    /// Runs the signers' checks on the current attempt.
     fn check(&self) -> Result<CheckedTx, Refusal> {
         check(&self.case(), NOW)
     }
 
-    /// The transfer as [`check`] gets it.
+    /// Returns the view of the transfer that [`check`] takes.
     fn case(&self) -> TransferContext<'_> {
         let attempts = self.transfer.attempts().unwrap();
         TransferContext {
@@ -349,14 +372,16 @@ impl ApprovedWithdrawal {
         }
     }
 
-    /// Checks these bytes as the first attempt.
+    /// Approves the current intent afresh, records `unsigned` as the first attempt, and runs the
+    /// signers' checks on it.
     pub(crate) fn judge(&mut self, unsigned: Bytes) -> Result<CheckedTx, Refusal> {
         self.approve();
         self.record(self.attempt(unsigned));
         self.check()
     }
 
-    /// The same, with a fee in the log that is higher than the transaction's by `more`.
+    /// Like [`Self::judge`], but the logged fee differs from the transaction's cost by
+    /// `fee_offset`.
     fn judge_for(&mut self, unsigned: Bytes, more: i128) -> Result<CheckedTx, Refusal> {
         self.approve();
         let attempt = self.attempt(unsigned);
@@ -365,7 +390,7 @@ impl ApprovedWithdrawal {
         self.check()
     }
 
-    /// Records the current attempt as signed, although it has no signatures.
+    /// Records the current attempt as signed, with an empty transaction and txid.
     fn sign(&mut self) {
         let attempt = self.transfer.attempts().unwrap().current.attempt;
         let raw = Bytes::default();
@@ -373,7 +398,8 @@ impl ApprovedWithdrawal {
         self.record(AttemptSigned { attempt, raw, transaction });
     }
 
-    /// Records a payment of the Bitcoin family as signed, although it has no signatures.
+    /// Records a valid Bitcoin-family payment as signed, with its real txid but no signatures, and
+    /// returns the transaction.
     fn record_payment(&mut self) -> ::bitcoin::Transaction {
         let payment = self.payment(&self.intent, &utxos(), NONCE);
         self.judge(payment.clone()).unwrap();
@@ -385,6 +411,7 @@ impl ApprovedWithdrawal {
     }
 }
 
+/// Asserts that the signers refused with `code`.
 pub(crate) fn refused(result: Result<CheckedTx, Refusal>, code: ErrorCode) {
     assert_eq!(result.unwrap_err().code, code);
 }
@@ -456,7 +483,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
             let payment = withdrawal.payment(&wrong, &[], NONCE);
             refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
-        // The selector of `approve(address,uint256)`, which has the same arguments.
+        // Swap the selector of `transfer` for that of `approve`, which has the same arguments.
         let at = honest.0.windows(4).position(|four| four == [0xa9, 0x05, 0x9c, 0xbb]).unwrap();
         let mut approve = honest.clone();
         approve.0[at..at + 4].copy_from_slice(&[0x09, 0x5e, 0xa7, 0xb3]);
@@ -469,7 +496,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
     }
 }
 
-/// Many contracts have the same address on several networks.
+/// Many contracts have the same address on several networks, so the chain ID must be checked too.
 #[test]
 fn a_token_payment_counts_on_its_own_network_only() {
     let on = |network| {
@@ -486,7 +513,7 @@ fn a_token_payment_counts_on_its_own_network_only() {
     }
 }
 
-/// The same transaction with other call data.
+/// Returns the EIP-1559 transaction `honest` with its call data replaced.
 fn calling(honest: &Bytes, data: Vec<u8>) -> Bytes {
     let mut payment = TxEip1559::decode(&mut &honest.0[1..]).unwrap();
     payment.input = data.into();
@@ -532,7 +559,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("transferFrom", call(0x23b8_72dd, &[from, to, item])),
             ("approve", call(0x095e_a7b3, &[to, item])),
             ("setApprovalForAll", call(0xa22c_b465, &[to, &number_one])),
-            // ERC-721's other `safeTransferFrom`.
+            // The overload of ERC-721's `safeTransferFrom` that takes data.
             ("with data", call(0xb88d_4fde, &[from, to, item, &four_words, &nothing])),
             ("with a byte of data", [&input[..input.len() - 1], &[1], &[0xff; 32]].concat()),
             ("another's item", [&input[..4], to, &input[36..]].concat()),
@@ -555,7 +582,7 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(payment).unwrap();
-        // The log claims that the stranger's address belongs to the receiving wallet.
+        // A forged log claims that the third party's address belongs to the receiving wallet.
         let mut active_wallet = withdrawal.active_wallet.clone();
         let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
@@ -574,6 +601,7 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
     }
 }
 
+/// A corrupted transaction is either refused, or still makes the same payment from the same funds.
 #[test]
 fn a_changed_byte_never_changes_the_payment_unnoticed() {
     let items =
@@ -590,7 +618,8 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                 if withdrawal.judge(changed.clone()).is_ok() {
                     let decoded = family.decode(&withdrawal.wallet_context(), &changed).unwrap();
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
-                    // Where transactions share nothing, each uses only itself.
+                    // Where only expiry separates attempts, a transaction's conflict key is
+                    // specific to that transaction, so it may change.
                     let is_alone = network.funds() == FundsModel::AccountWithExpiry;
                     assert!(is_alone || decoded.takes.keys().eq(honest.takes.keys()), "{network}");
                 }
@@ -622,7 +651,7 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
             let payment = withdrawal.payment(&wrong, &utxos(), NONCE);
             refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
-        // The log has another fee.
+        // The logged fee differs from the transaction's.
         let payment = withdrawal.payment(&approved, &utxos(), NONCE);
         refused(withdrawal.judge_for(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
         if network.caps_costs() {
@@ -634,8 +663,8 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
     }
 }
 
-/// Optimism charges for publishing a transaction, and no field of it limits that.
-/// The logged fee may exceed the transaction's own only on such networks.
+/// Optimism also charges an L1 data fee, which no transaction field limits. Only on such networks
+/// may the logged fee exceed the transaction's own, and never the max fee.
 #[test]
 fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
     for network in Network::ALL {
@@ -648,7 +677,7 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
     }
 }
 
-/// Otherwise the server could evade rules that compare addresses as text.
+/// Otherwise a compromised server could evade policy rules that compare addresses as strings.
 #[test]
 fn a_destination_in_another_spelling_is_refused() {
     for network in Network::ALL {
@@ -666,8 +695,8 @@ fn a_payment_from_unreserved_funds_is_refused() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &[utxo(2, 5_000_000)], OTHER_NONCE);
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
-        // The amount of the UTXO differs from the log's, or the reservation of the account is below
-        // the payment.
+        // The UTXO's amount differs from the logged one, or the account's reservation doesn't cover
+        // the payment and its fee.
         let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.reserve(&[utxo(1, 5_000_001)], NONCE);
         if let Funds::Balance(balance) = &mut withdrawal.active_wallet.funds {
@@ -683,8 +712,8 @@ fn a_payment_from_unreserved_funds_is_refused() {
 fn a_payment_on_another_network_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        // Bitcoin transactions don't contain their network, so the log has other UTXOs instead.
-        // Solana's name a recent block.
+        // Skip networks whose transactions don't name their network. There, the UTXOs or a recent
+        // block hash bind a transaction to its chain.
         let is_alike = |other: &Network| {
             other.funds() == network.funds() && network.funds() != FundsModel::AccountWithNonce
         };
@@ -697,6 +726,8 @@ fn a_payment_on_another_network_is_refused() {
     }
 }
 
+/// A forged log lists a third party's address as the wallet's change address. Signers derive
+/// addresses from the key, so a transaction to it is still a payment, and never a cancellation.
 #[test]
 fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
     for network in Network::ALL {
@@ -719,7 +750,8 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
     }
 }
 
-/// The transaction doesn't contain its sender, which follows from the signature.
+/// An EVM transaction doesn't contain its sender, which is recovered from the signature. So the
+/// derivation path alone determines which address pays.
 #[test]
 fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let network = Network::ETHEREUM_DEV;
@@ -735,7 +767,7 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
     assert_eq!(clients.sign[0].path, Some(client.into()));
     assert!(
         withdrawal.case().assemble(&[sign(hash)]).is_err(),
-        "the key itself has another address"
+        "the root key must not sign for a deposit address"
     );
 }
 
@@ -757,6 +789,7 @@ fn a_consolidation_returns_everything_to_the_wallet() {
     refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
 }
 
+/// If two attempts of one transfer don't conflict, both could confirm and pay twice.
 #[test]
 fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
     for network in Network::ALL {
@@ -771,10 +804,11 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         let attempt = withdrawal.attempt(second);
         withdrawal.record(attempt);
         let code = match network.funds() {
-            // What the first attempt spends is only in the reservation.
+            // On Cardano, the first attempt's inputs are known only from the reservation, which was
+            // just replaced.
             FundsModel::Utxo if network.has_tokens() => ErrorCode::SignerIntentMismatch,
             FundsModel::Utxo | FundsModel::AccountWithNonce => ErrorCode::SignerAttemptConflict,
-            // The transaction is another transfer's.
+            // The transaction is bound to another transfer.
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry
             | FundsModel::NodeBalance => ErrorCode::SignerIntentMismatch,
@@ -783,8 +817,9 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
     }
 }
 
-/// Tron's transactions share nothing. The server could hide that an attempt is signed.
-/// So only time excludes attempts there.
+/// Tron transactions never conflict with each other, and the server could conceal that an attempt
+/// was signed. So only the expiry of every earlier attempt, plus a margin, prevents a double
+/// payment.
 #[test]
 fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     let hours = |count: u64| NOW.plus_seconds(3_600 * count);
@@ -807,6 +842,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
         };
         assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
     }
+    // A transaction may be valid for at most 24 hours.
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let day = pay(&withdrawal, 24);
     let longer = pay(&withdrawal, 25);
@@ -814,8 +850,8 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     refused(withdrawal.judge(longer), ErrorCode::SignerIntentMismatch);
 }
 
-/// A transaction that fails there costs its fee, and the next one can still pay. So a server could have one after
-/// the other fail.
+/// On Solana and Tron, a failed transaction costs its fee without invalidating the next attempt.
+/// Without a shared limit, a compromised server could burn funds on one failure after another.
 #[test]
 fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
     let later = NOW.plus_seconds(7_200);
@@ -829,7 +865,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
         let second = if network == Network::TRON {
             tron::tests::until(&withdrawal.wallet_context(), &withdrawal.intent, later)
         } else {
-            // It names another block.
+            // Change the recent block hash.
             let at = first.0.windows(32).position(|hash| hash == [9; 32]).unwrap();
             let mut second = first.clone();
             second.0[at] = 8;
@@ -854,7 +890,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
 
 #[test]
 fn a_cancellation_must_return_everything() {
-    // Where transactions expire, nothing cancels them.
+    // Skip the networks that have no cancellation transaction.
     let expires = |network: &Network| {
         matches!(network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance)
     };
@@ -894,7 +930,8 @@ fn a_cancellation_must_return_everything() {
     }
 }
 
-/// Nodes of Bitcoin Cash don't replace transactions, and miners look at each transaction's own fee.
+/// Bitcoin Cash supports neither RBF nor CPFP: nodes don't replace transactions, and miners
+/// consider only each transaction's own fee.
 #[test]
 fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::BITCOIN_CASH);
@@ -942,13 +979,13 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
         max_cancellation_fee,
     };
     let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
-    // A policy with a lower max fee doesn't affect what is already signed.
+    // Lowering the policy's limit doesn't invalidate an attempt that is already signed.
     let signed = case.assemble(&[sign(hash)]).unwrap();
     withdrawal.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
     check_attempt(&withdrawal.case(), 2, NOW).unwrap();
 }
 
-/// Both share the max fee.
+/// A CPFP child and its parent also share the max fee.
 #[test]
 fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
@@ -983,12 +1020,12 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let uses = result.unwrap().conflict_set.uses;
     assert!(
         uses.iter().eq(&withdrawal.judge_uses(&first)),
-        "a child counts with its parent's coins"
+        "a child's conflict set is its parent's UTXOs"
     );
-    // The parent doesn't exist, or a cancellation is the parent.
+    // The child is attempt 2 itself, which is not a valid parent.
     refused(judge_cpfp(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
     withdrawal.transfer = after;
-    // Another payment excludes neither the first attempt nor its child.
+    // A payment from other UTXOs conflicts with neither the first attempt nor its child.
     let reserved = withdrawal.active_wallet.clone();
     let others = [utxo(2, 5_000_000)];
     withdrawal.reserve(&others, 0);
@@ -998,7 +1035,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     withdrawal.record(attempt);
     refused(withdrawal.check(), ErrorCode::SignerAttemptConflict);
     (withdrawal.transfer, withdrawal.active_wallet) = (before, reserved);
-    // A second child of the same parent, and a child of a replacement.
+    // A second child of the same parent is allowed, as is a child of a replacement.
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bump };
     let second_child = cpfp_of(&withdrawal, &first, higher);
     assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
@@ -1008,7 +1045,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
         replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, dearer).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
-    assert!(withdrawal.check().is_ok(), "a replacement excludes the first attempt and its child");
+    assert!(withdrawal.check().is_ok(), "a replacement conflicts with the first attempt and its child");
     let number = withdrawal.transfer.attempts().unwrap().current.attempt;
     withdrawal.sign();
     let of_second = cpfp_of(&withdrawal, &second, higher);
@@ -1020,7 +1057,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     refused(judge_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
 }
 
-/// The key whose public half is [`KEY`] is 1. RFC 6979, low s.
+/// Signs `hash` with the private key of [`KEY`], using an RFC 6979 nonce and low `s`.
 pub(crate) fn sign(hash: [u8; 32]) -> [u8; 64] {
     let mut secret = [0; 32];
     secret[31] = 1;
@@ -1029,7 +1066,8 @@ pub(crate) fn sign(hash: [u8; 32]) -> [u8; 64] {
     signature.normalize_s().unwrap_or(signature).to_bytes().into()
 }
 
-/// Every ECDSA signature has a second form with high s.
+/// Rejects the malleated form with high `s`, a signature by another key, and a signature of another
+/// hash.
 #[test]
 fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
     let has_accounts = |network: &Network| {
@@ -1059,7 +1097,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
         check_attempt(&withdrawal.case(), attempt, NOW).map_err(|refusal| refusal.code)
     };
     let twice = Intent { amount: sats(2 * PAID), ..withdrawal.intent.clone() };
-    // The second transaction has valid signatures too, but makes the payment of another transfer.
+    // In the second case, the transaction is validly signed but pays twice the approved amount.
     for (paid, expected) in
         [(withdrawal.intent.clone(), Ok(())), (twice, Err(ErrorCode::SignerIntentMismatch))]
     {
@@ -1086,6 +1124,8 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     }
 }
 
+/// The change UTXOs in the log must be exactly those that the signed transaction returns to the
+/// wallet.
 #[test]
 fn only_what_the_signed_transaction_returns_is_change() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
@@ -1102,7 +1142,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let judge =
         |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.code);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
-    assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "signers would never spend it");
+    assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "omitted change would be unspendable");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
     for invented in [
         paid,
@@ -1147,6 +1187,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
 }
 
 impl ApprovedWithdrawal {
+    /// Returns the conflict keys (here, the UTXOs) that `unsigned` consumes.
     fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
         let family = family(self.active_wallet.network).unwrap();
         let decoded = family.decode(&self.wallet_context(), &unsigned.to_bytes()).unwrap();
@@ -1154,7 +1195,8 @@ impl ApprovedWithdrawal {
     }
 }
 
-/// Plans a batch, and records it as if the batch's members were `approved`.
+/// Returns a batch whose members were approved with the amounts `approved`, and whose first attempt
+/// pays the amounts `paid`.
 fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let utxos = [utxo(1, 50_000_000)];
@@ -1212,6 +1254,8 @@ fn a_batch_has_exactly_one_output_for_each_member() {
     }
 }
 
+/// The members of a canceled batch must spend the cancellation's change next, so that a concealed
+/// attempt can't pay them twice. The fee therefore may not consume all of the inputs.
 #[test]
 fn the_cancellation_of_a_batch_must_have_change() {
     let mut withdrawal = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);

@@ -1,5 +1,8 @@
-//! Verifies signatures of other implementations (RFC 6979, RFC 8032, OpenSSL 3), and refuses second
-//! forms of them.
+//! Tests public key parsing and signature verification for device keys, which an HSM (PKCS#11) or
+//! Vault holds.
+//!
+//! The vectors come from RFC 6979, RFC 8032 and OpenSSL 3. Each signature has one accepted
+//! encoding, so malleated forms must be refused.
 
 use strongroom_domain::{Bytes, key::Protocol};
 
@@ -7,6 +10,7 @@ use super::DevicePublicKey;
 
 /// The message that OpenSSL signed.
 const MESSAGE: &[u8; 32] = b"strongroom token vectors digest!";
+/// An RSA-2048 public key, as a DER `SubjectPublicKeyInfo`.
 const RSA: &str = "\
     30820122300d06092a864886f70d01010105000382010f003082010a02820101008d4d53f27d43d84f76137200\
     dada6718789158deb7a125a63bbbbbd17ec4e0ee5fca3929d9897937b8d97a853ec429205dd562b037f9d3a706\
@@ -15,6 +19,7 @@ const RSA: &str = "\
     e9170be1247b3f1330469daef1a158ddb71745e563846e1aafeb378cee47d3874cde2b38d16ace74a4bcc13aab\
     3b8872147eaef0f2cd3afe7389f35adcfaa15dd61757b3b93dfd429b9d3bfeed6890299a5dd33d122d63d7b470\
     8b7ad33b7ebb6f2910ce8be99924db23c5a47f0203010001";
+/// A valid RSA-PSS signature of [`MESSAGE`], with SHA-256 and a 32-byte salt.
 const PSS: &str = "\
     80858df454de4d4d11ea955d87791734f3ef4d7754a5cbb6c08f2c211fa772e2c13f1b1b47fef2ded04cf4c8e3\
     2a1eeab104dbf3970c40f5aefbeee91f92864f9457f167f370b7a75359b6233d094d586509feba1ddd83075c23\
@@ -22,7 +27,7 @@ const PSS: &str = "\
     3ad2b7b22080628fe98c2ccfa90f6bc9124f2f6c61a93690c8e5190d9253f5904777c1b8d9b856ecba9ca8a6c5\
     cae352d8fc8bbbcddf5bb035578bf7969fdc8ea46ab519c3acf39b929af445da04f5b203c528d221ab45229dd0\
     f538f6ff2c44506c84c94f1bd141002ae2676195ffda16be85bdbd4061176f";
-/// A signature with a salt of 20 bytes, which is refused.
+/// An RSA-PSS signature with a 20-byte salt, which is refused.
 const PSS_SALT_20: &str = "\
     093556f123e3ef0625020bf28d23cb167668d6c7c0bf90cb5d336a04edb737d24004fa21623930de348332a358\
     6bf4824075e9e181d17c013aee53eda85338e4862416b00e10227dfd542d17df53ce544710b0fefd631da13f03\
@@ -56,6 +61,7 @@ fn bytes(hex: &str) -> Bytes {
     Bytes(hex::decode(hex).unwrap())
 }
 
+/// Parses a public key from hex, and asserts that it round-trips.
 fn public(protocol: Protocol, hex: &str) -> DevicePublicKey {
     let parsed = DevicePublicKey::parse(protocol, &bytes(hex)).unwrap();
     assert_eq!(parsed.to_bytes(), bytes(hex));
@@ -98,7 +104,9 @@ fn an_rsa_key_has_2048_bits_and_the_exponent_65537() {
         bytes[place] = to;
         bytes
     };
+    // The exponent 65539.
     refused(changed(293, 3));
+    // A modulus of 2,047 bits.
     refused(changed(33, 0x7f));
     // An even modulus.
     refused(changed(288, 0x16));
@@ -114,7 +122,7 @@ fn an_ed25519_signature_has_one_form() {
     let good = hex::decode(ED25519_SIGNATURE).unwrap();
     assert!(key.verifies(MESSAGE, &good));
     assert!(!key.verifies(&[0; 32], &good));
-    // s + L (RFC 8032, section 5.1.7: s must be below L).
+    // Add the group order L to s, little-endian. RFC 8032, section 5.1.7 requires s < L.
     let order = hex::decode("edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010");
     let mut again = good.clone();
     let mut carry = 0_u16;
@@ -144,7 +152,7 @@ fn an_ecdsa_signature_has_its_s_in_the_lower_half() {
     assert!(!key.verifies(&[0; 32], &signature(P256_R, P256_LOW_S)));
     assert!(!key.verifies(&digest, &signature(P256_R, P256_LOW_S)[..63]));
     assert!(!key.verifies(&digest, &[&signature(P256_R, P256_LOW_S)[..], &[0]].concat()));
-    // The same on secp256k1. The key 1 and the nonce 1 give r = x(G).
+    // Out-of-range and empty signatures on secp256k1, with the generator as the key.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     let key = public(Protocol::Pkcs11Secp256k1, point);
     assert!(!key.verifies(&digest, &[0; 64]));
@@ -161,9 +169,10 @@ fn a_point_is_on_the_curve_of_its_protocol() {
             assert!(DevicePublicKey::parse(protocol, &bytes(bad)).is_err(), "{bad}");
         }
     }
-    // y = 2 is on no point of edwards25519.
+    // No point of edwards25519 has y = 2.
     let off = format!("02{}", "00".repeat(31));
     assert!(DevicePublicKey::parse(Protocol::Pkcs11Ed25519, &bytes(&off)).is_err());
+    // Other protocols don't have device keys.
     for protocol in Protocol::ALL {
         if !protocol.name().starts_with("pkcs11-") && protocol != Protocol::VaultEd25519 {
             assert!(DevicePublicKey::parse(protocol, &bytes(P256)).is_err());

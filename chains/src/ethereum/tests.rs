@@ -1,5 +1,8 @@
-//! Compares addresses and transactions with those of other software, and tries transactions that must be refused.
-//! `check/tests.rs` has what all networks share, and `tests/vectors/SOURCES.md` says where the vectors come from.
+//! Ethereum addresses and EIP-1559 transactions: compatibility with the EIPs' examples and with
+//! alloy, and rejection of malformed transactions and signatures.
+//!
+//! Checks common to all networks are in `check/tests.rs`. The sources of the vectors are listed in
+//! `tests/vectors/SOURCES.md`.
 
 mod stuck;
 
@@ -17,9 +20,10 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use strongroom_domain::{Amount, Intent, Network, Txid};
 
+/// The default recipient, from the examples in EIP-55.
 const TO: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 
-/// The key of EIP-155's example.
+/// The wallet's key: the private key from the example in EIP-155.
 fn key() -> SigningKey {
     SigningKey::from_slice(&[0x46; 32]).unwrap()
 }
@@ -28,7 +32,7 @@ fn public_key() -> [u8; 33] {
     key().verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
 }
 
-/// RFC 6979, low s.
+/// Signs deterministically (RFC 6979) and normalizes to low s.
 fn sign(digest: &[u8; 32]) -> [u8; 64] {
     let signature: Signature = key().sign_prehash(digest).unwrap();
     signature.normalize_s().unwrap_or(signature).to_bytes().into()
@@ -38,6 +42,7 @@ fn dev() -> Chain {
     Chain::for_network(Network::ETHEREUM_DEV).unwrap()
 }
 
+/// An intent (the approved terms of a transfer) to pay `amount` wei to [`TO`].
 fn payment(network: Network, amount: u128, max_fee: u128) -> Intent {
     intent(network, TO.parse().unwrap(), amount, max_fee)
 }
@@ -46,12 +51,14 @@ const fn gas(max_fee_per_gas: u128, max_priority_fee: u128) -> Gas {
     Gas { limit: MIN_GAS, max_fee_per_gas, max_priority_fee }
 }
 
+/// A valid payment of 1 ETH on the dev chain, with nonce 5.
 fn example() -> UnsignedTx {
     let gas = gas(2_000_000_000, 1_000_000_000);
     build(dev(), &payment(Network::ETHEREUM_DEV, 10_u128.pow(18), u128::MAX), 5, gas).unwrap()
 }
 
-/// Checks a signed transaction, and compares the result with assembling it again, as other families check theirs.
+/// Verifies a signed transaction, and asserts that the result agrees with the method of the other
+/// chain families: extracting the signature and reassembling.
 fn check_signed(
     unsigned: &UnsignedTx,
     key: &[u8; 33],
@@ -92,6 +99,7 @@ fn an_address_with_a_wrong_checksum_is_refused_without_a_guess() {
     }
 }
 
+/// A payment from `eip1559-payments.json`. `payload` is its signing hash.
 #[derive(Deserialize)]
 struct Vector {
     chain_id: u64,
@@ -165,7 +173,7 @@ fn keys_payloads_and_signatures_match_eip_155() {
     );
 }
 
-/// Reads a changed example as a signer would.
+/// Applies `change` to [`example`] and parses the result as a signer would.
 fn read(change: impl FnOnce(&mut TxEip1559)) -> Result<UnsignedTx, E> {
     let mut payment = TxEip1559::decode(&mut &example().to_bytes().0[1..]).unwrap();
     change(&mut payment);
@@ -224,7 +232,7 @@ fn signatures_in_hex_are_read_as_alloy_reads_them() {
 fn a_signed_transaction_has_one_encoding() {
     let signature = SignatureWithParity { r_and_s: [1; 64], is_odd: false };
     let raw = example().payment.encode_signed(&signature);
-    // The list's length is in its third byte, and `s` is its last item.
+    // The third byte is the RLP list's length, and `s` (33 bytes encoded) is its last item.
     let ending_with = |end: &[u8]| {
         let mut changed = [&raw[..raw.len() - 33], end].concat();
         changed[2] = u8::try_from(changed.len() - 3).unwrap();
@@ -388,7 +396,8 @@ proptest! {
     }
 }
 
-/// Signers notice every change of the bytes.
+/// Flipping any bit either makes parsing fail or changes the signing hash, so no part of the
+/// encoding escapes the signature.
 #[test]
 fn every_changed_bit_is_refused_or_changes_the_signed_hash() {
     let before = example();

@@ -1,9 +1,11 @@
-//! Compares derived child keys with those of an independent program.
+//! Child key derivation from a FROST group key (BIP 32, with the Taproot tweak of BIP 341),
+//! compared with an independent implementation.
 
 use super::{FrostError, GroupKey, KeyPath, verify};
 
-/// Group key, chain code, then path, child point, offset and output key of two children. Computed
-/// by 40 lines of Python that use only its standard library, from BIP 32 (CKDpub) and BIP 341.
+/// The group key, its chain code, and two children, each as
+/// `(change, index, [point, offset, output key])`. Computed from BIP 32 (CKDpub) and BIP 341 by a
+/// 40-line Python script that uses only the standard library.
 type Vector = (&'static str, &'static str, [(u32, u32, [&'static str; 3]); 2]);
 
 const VECTORS: [Vector; 2] = [

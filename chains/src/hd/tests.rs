@@ -1,4 +1,5 @@
-//! Compares addresses with published vectors. Their sources are in `chains/tests/vectors/SOURCES.md`.
+//! HD derivation (BIP 32, BIP 44, BIP 86, SLIP 44), and which key controls each address under each
+//! signing protocol. The sources of the vectors are listed in `chains/tests/vectors/SOURCES.md`.
 
 use super::*;
 use crate::{
@@ -10,6 +11,7 @@ use std::str::FromStr;
 use strongroom_domain::{AddressPath, Branch, KeyId, Network, key::Protocol};
 
 const HARDENED: u32 = 1 << 31;
+/// The mnemonic of the BIP 86 test vectors.
 const ABANDON: &str = "abandon abandon abandon abandon abandon abandon abandon abandon abandon \
                        abandon abandon about";
 
@@ -17,6 +19,7 @@ fn place(branch: Branch, index: u32) -> AddressPath {
     AddressPath { branch, index }
 }
 
+/// Derives the public key at `path` from a BIP 39 mnemonic.
 fn key_at(words: &str, path: &[u32]) -> [u8; 33] {
     let seed = bip39::Mnemonic::parse(words).unwrap().to_seed("");
     let curve = bitcoin::key::Secp256k1::new();
@@ -82,7 +85,8 @@ fn public_children_match_bip_32() {
     }
 }
 
-/// Other wallets can watch the key's addresses with its extended key.
+/// Third-party wallets can import the xpub of a threshold key as watch-only, and derive the same
+/// addresses.
 #[test]
 fn a_threshold_keys_extended_key_leads_to_its_addresses() {
     let group = GroupKey::from_bytes(&key_at(ABANDON, &[])).unwrap();
@@ -114,7 +118,7 @@ fn every_network_has_the_coin_type_of_slip_44() {
             (_, "bitcoin" | "lightning") => 0,
             (_, "litecoin") => 2,
             (_, "bitcoin-cash") => 145,
-            // The testnets of Bitcoin's family share it.
+            // All testnets of the Bitcoin family use coin type 1.
             _ => 1,
         };
         assert_eq!(coin_type(network), expected, "{network}");
@@ -139,7 +143,8 @@ fn a_path_is_shown_with_the_id_of_its_key() {
     assert_eq!(multisig, format!("0/7 below every cosigner of key {id}"));
 }
 
-/// Its children have the others.
+/// An ECDSA root key controls the first deposit address directly. All other addresses belong to
+/// child keys.
 #[test]
 fn only_the_first_address_belongs_to_the_ecdsa_key_itself() {
     let key = key_at(ABANDON, &[]);
@@ -150,7 +155,7 @@ fn only_the_first_address_belongs_to_the_ecdsa_key_itself() {
     }
     let child = GroupKey::from_bytes(&key).unwrap().child(KeyPath::from(second)).unwrap();
     assert_eq!(point_at(Protocol::Dkls23Secp256k1, &key, second), Ok(child.to_bytes()));
-    // A device signs only with its key, never with a child.
+    // An HSM signs only with its root key, never with a child.
     let missing = point_at(Protocol::Pkcs11Secp256k1, &key, second);
     assert!(matches!(missing, Err(NoKey::Protocol { .. })));
     assert_ne!(point_at(Protocol::FrostSecp256k1Tr, &key, first), Ok(key));

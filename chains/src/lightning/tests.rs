@@ -1,5 +1,9 @@
-//! Invoices, the orders that pay them, and the proofs that they were paid. `check/tests.rs` has what all networks
-//! share.
+//! Lightning invoices, the instructions that pay them, and proofs of payment.
+//!
+//! Instead of transactions, signers sign *instructions* (also called *orders*) for the *gate*, the
+//! service that fronts the institution's node. Checks common to all networks are in
+//! `check/tests.rs`, as is the fixture [`ApprovedWithdrawal`], which runs a signer's checks on an
+//! instruction.
 
 use super::{
     GateAction, GateInstruction, Lightning, LightningTxParams, SignedGateInstruction,
@@ -23,27 +27,31 @@ use strongroom_domain::{
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
 const PREIMAGE: [u8; 32] = [5; 32];
+/// The lifetime of the test invoices, in seconds.
 const VALID_S: u64 = 3_600;
 
-/// The gate must begin an order within 300 s. For 600 s after that the order still counts as one that can take effect.
+/// The gate must start an instruction within 300 s. For a safety margin of another 600 s, it is
+/// assumed that the instruction can still take effect.
 const ORDER_ENDS_AFTER_S: u64 = 300 + 600;
 
-/// An order that returns funds of the node.
+/// An instruction that pays `pays` on chain from the node's funds. Used by the tests common to all
+/// networks.
 pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
-    // Less than the max fee, so that the log could have more.
+    // Half the approved max fee, so that a test can record a higher fee in the log.
     let to = pays.destination.clone();
     let max_fee = Amount::new(pays.max_fee.units() / 2);
     let amount = pays.amount_after_fee(max_fee).unwrap();
     order(context, GateAction::Return { to, amount, max_fee }, 300)
 }
 
+/// Encodes an instruction that the gate must start within `within_s` seconds of [`NOW`].
 fn order(context: &WalletContext<'_>, act: GateAction, within_s: u64) -> Bytes {
     let transfer = context.transfer.unwrap();
     let start_before = NOW.plus_seconds(within_s);
     GateInstruction { transfer, start_before, act }.encode().unwrap().into()
 }
 
-/// An invoice of the node whose private key is this number, made at [`NOW`].
+/// An invoice issued at [`NOW`] by the node whose private key is the scalar `node`.
 fn new_invoice(currency: Currency, millisatoshis: Option<u64>, node: u8) -> String {
     let mut key = [0; 32];
     key[31] = node;
@@ -64,7 +72,7 @@ fn new_invoice(currency: Currency, millisatoshis: Option<u64>, node: u8) -> Stri
     signed.unwrap().to_string()
 }
 
-/// A wallet for which users have approved this invoice.
+/// A withdrawal that has been approved to pay the invoice `text`.
 fn approved(text: &str) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     let invoice = invoice::parse(NETWORK, text.to_owned()).unwrap();
@@ -80,7 +88,7 @@ fn an_invoice_names_payee_amount_and_expiry() {
     for shown in [text.clone(), format!("lightning:{text}"), text.to_uppercase()] {
         let payable = Lightning.payable(NETWORK, &shown).unwrap();
         let (request, amount) = payable.asks.unwrap();
-        // The generator of secp256k1: SEC 2, 2.4.1.
+        // Private key 1 yields the generator of secp256k1 (SEC 2, 2.4.1).
         let node = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
         assert_eq!((payable.to.as_str(), amount), (node, Amount::new(1_501)), "rounded up");
         assert_eq!((request.text.as_str(), request.id.len()), (text.as_str(), 64));
@@ -126,7 +134,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
     let late = pay(&withdrawal, &text, VALID_S + 1);
     refused(withdrawal.judge(late), ErrorCode::SignerIntentMismatch);
-    // Another payee with the same payment hash and amount, and another amount of the same payee.
+    // The same payment hash, but a different payee, amount or network.
     for other in [
         new_invoice(Currency::Regtest, Some(60_000_000), 2),
         new_invoice(Currency::Regtest, Some(61_000_000), 1),
@@ -135,7 +143,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
         let order = pay(&withdrawal, &other, 300);
         refused(withdrawal.judge(order), ErrorCode::SignerIntentMismatch);
     }
-    // Money that is approved for an invoice opens no channel to its payee.
+    // An approval to pay an invoice doesn't authorize opening a channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
     let opens =
@@ -155,6 +163,7 @@ fn only_the_preimage_proves_a_payment() {
         GateAction::Pay { invoice, max_fee: Amount::new(9) },
         300,
     );
+    // Each payment is modeled as a block whose hash is the preimage.
     let proven =
         |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash: hash.into() });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));
@@ -182,7 +191,7 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
     assert!(read(&[]).is_err());
 }
 
-/// After that, the transfer ends.
+/// Once the invoice has expired, the planner reports the transfer as expired instead of retrying.
 #[test]
 fn another_order_follows_only_while_the_invoice_is_valid() {
     let mut withdrawal = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));

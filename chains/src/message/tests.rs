@@ -1,4 +1,5 @@
-//! Signed messages of every network. `tests/vectors/SOURCES.md` says which software made the vectors.
+//! Message signing and verification on every network, compared with third-party software. The
+//! sources of the vectors are listed in `tests/vectors/SOURCES.md`.
 
 use super::*;
 use crate::{
@@ -12,7 +13,8 @@ use strongroom_domain::{
     key::{ActiveKey, KeyScheme, Protocol},
 };
 
-/// Signs like the participants or the device of a key. Devices sign with the key itself.
+/// Signs as the key's MPC participants or its HSM would. Threshold secp256k1 keys sign with the
+/// child at the requested path, and HSMs with the root key.
 fn sign(sender: Sender<'_>, Message { sign, .. }: &Message) -> [u8; 64] {
     let path = sign.path.filter(|_| sender.key.plan.protocol.scheme() == KeyScheme::Threshold);
     match sender.network.signs() {
@@ -26,6 +28,7 @@ fn edwards() -> SigningKey {
     SigningKey::from_bytes(&[7; 32])
 }
 
+/// An active key of `protocol` that [`sign`] can sign for.
 fn key(protocol: Protocol) -> ActiveKey {
     let is_edwards = matches!(protocol, Protocol::FrostEd25519 | Protocol::VaultEd25519);
     let own = || edwards().verifying_key().to_bytes().to_vec();

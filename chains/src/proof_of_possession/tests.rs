@@ -1,4 +1,8 @@
-//! Proofs of possession of each protocol, with public test keys.
+//! Verification of proofs of possession for each signing protocol.
+//!
+//! A proof of possession is a signature over a message that names the log, the key and its *epoch*
+//! (the generation of its shares). It shows that the key can sign. The message-signing tests reuse
+//! the fixed test keys defined here.
 
 use bitcoin::{
     key::{Keypair, TapTweak as _},
@@ -21,6 +25,7 @@ fn key() -> KeyId {
     id(1)
 }
 
+/// A key with a single participant, at epoch 1 and still awaiting its proof.
 pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
     let signer = id::<SignerId>(2);
     let participants = vec![signer];
@@ -45,6 +50,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
     }
 }
 
+/// The message that the proof for `key` and `epoch` must sign.
 fn text(key: KeyId, epoch: u32, active: &ActiveKey) -> String {
     approval_message::proof_of_possession(id::<LogId>(4), key, epoch, &active.public_key)
 }
@@ -57,14 +63,14 @@ pub(crate) fn public() -> Vec<u8> {
     secret().public_key(&Secp256k1::new()).serialize().to_vec()
 }
 
-/// The key's child at a path, or the key itself.
+/// The private key of the child at `path`, or the root key for `None`.
 fn secret_at(path: Option<KeyPath>) -> SecretKey {
     let Some(path) = path else { return secret() };
     let child = GroupKey::from_bytes(&public()).unwrap().child(path).unwrap();
     secret().add_tweak(&Scalar::from_be_bytes(child.offset()).unwrap()).unwrap()
 }
 
-/// Signs with the key at a path and its Taproot tweak.
+/// Makes a BIP 340 signature with the Taproot-tweaked key at `path`.
 pub(crate) fn schnorr_at(path: Option<KeyPath>, digest: [u8; 32]) -> [u8; 64] {
     let secp = Secp256k1::new();
     let pair = Keypair::from_secret_key(&secp, &secret_at(path));
@@ -72,15 +78,18 @@ pub(crate) fn schnorr_at(path: Option<KeyPath>, digest: [u8; 32]) -> [u8; 64] {
     secp.sign_schnorr_no_aux_rand(&Message::from_digest(digest), &pair).serialize()
 }
 
+/// Makes a compact ECDSA signature with the key at `path`.
 pub(crate) fn ecdsa_at(path: Option<KeyPath>, digest: [u8; 32]) -> [u8; 64] {
     let message = Message::from_digest(digest);
     Secp256k1::new().sign_ecdsa(&message, &secret_at(path)).serialize_compact()
 }
 
+/// A FROST key's proof, signed by the child that is reserved for `epoch`.
 fn schnorr(epoch: u32, digest: [u8; 32]) -> Bytes {
     Bytes(schnorr_at(Some(path(epoch)), digest).to_vec())
 }
 
+/// An ECDSA key's proof, signed by the root key.
 fn ecdsa(digest: [u8; 32]) -> Bytes {
     Bytes(ecdsa_at(None, digest).to_vec())
 }
@@ -157,7 +166,7 @@ fn the_digest_is_separated_from_other_uses() {
     bytes.push(0);
     bytes.extend_from_slice(b"text");
     assert_eq!(digest("text"), <[u8; 32]>::from(Sha256::digest(bytes)));
-    // No address uses the branch of proofs of possession.
+    // Proofs use a derivation branch that no address uses.
     let used = [strongroom_domain::Branch::Deposit, strongroom_domain::Branch::Change];
     assert!(used.iter().all(|branch| branch.number() != path(1).change));
 }

@@ -1,6 +1,10 @@
-//! Compares transactions with those of Solana's own libraries, and tries what only Solana has: a stranger
-//! who pays the fee, additional instructions, and look-up tables. `check/tests.rs` has what all networks
-//! share, and `tests/vectors/SOURCES.md` says where the vectors come from.
+//! Solana transactions: compatibility with Solana's own libraries, and Solana-specific attacks such
+//! as a foreign fee payer, extra instructions and address lookup tables.
+//!
+//! Every transaction creates its transfer's *receipt*, an account that can be created only once, so
+//! at most one attempt takes effect. Checks common to all networks are in `check/tests.rs`, as is
+//! the fixture [`ApprovedWithdrawal`], which runs a signer's checks on a transaction. The sources
+//! of the vectors are listed in `tests/vectors/SOURCES.md`.
 
 use super::{
     Key, Solana, address, message,
@@ -20,14 +24,15 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use strongroom_domain::{AddressPath, Amount, Bytes, ErrorCode, Intent, Network, TransferId};
 
+/// A client's deposit address.
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
-/// A payment, or a cancellation.
+/// Encodes a payment of `pays`, or a cancellation for `None`.
 pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>) -> Bytes {
     transaction(context, pays).encode().unwrap().into()
 }
 
-/// The transaction that the planner would make.
+/// Builds the transaction that the planner would build.
 fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transaction {
     let network = context.active_wallet.network;
     let own = own_key(context.sender()).unwrap();
@@ -55,6 +60,7 @@ fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transactio
     transaction
 }
 
+/// The contents of `solana.json`.
 #[derive(Deserialize)]
 struct Golden {
     transfer: TransferId,
@@ -72,6 +78,7 @@ struct Vector {
     units: u32,
     unit_price: u64,
     message: String,
+    /// The same message with its accounts in the order of Solana's libraries.
     sorted: String,
     signature: Option<String>,
     raw: Option<String>,
@@ -93,7 +100,7 @@ fn vectors() -> Golden {
     serde_json::from_str(include_str!("../../tests/vectors/solana.json")).unwrap()
 }
 
-/// The secret of the key in `check/tests.rs`: RFC 8032, section 7.1, test 1.
+/// The private key of the wallet in `check/tests.rs` (RFC 8032, section 7.1, test 1).
 fn secret() -> SigningKey {
     let secret = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
     SigningKey::from_bytes(&key(secret))
@@ -133,7 +140,7 @@ fn transactions_match_those_of_solanas_libraries() {
             "{}",
             vector.name
         );
-        // The libraries sort accounts otherwise. Only one order is valid here.
+        // Solana's libraries order the accounts differently. Our parser accepts only our order.
         let sorted = hex::decode(&vector.sorted).unwrap();
         assert!(Transaction::parse(&sorted, own, transfer).is_err(), "{}", vector.name);
         let Some((signature, raw)) = vector.signature.zip(vector.raw) else { continue };
@@ -152,7 +159,7 @@ fn transactions_match_those_of_solanas_libraries() {
     }
 }
 
-/// Re-encodes a payment with other instructions or another payer.
+/// Encodes the valid payment after `change` has modified its fee payer or instructions.
 fn changed(
     withdrawal: &ApprovedWithdrawal,
     change: impl FnOnce(&mut Key, &mut Vec<Instruction>),
@@ -174,12 +181,14 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     let assign = Instruction {
         program: program::SYSTEM,
         accounts: vec![Account::write(own).signing()],
-        // `SystemInstruction::Assign`: gives the account to a program.
+        // `SystemInstruction::Assign`, which hands the account over to another program.
         data: [&1_u32.to_le_bytes()[..], &stranger].concat(),
     };
     let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
+    // A valid payment has five instructions: 0 and 1 set the compute budget, 2 and 3 fund and
+    // allocate the receipt, and 4 pays.
     let cases = [
-        // The stranger pays for the receipt, too.
+        // Here the attacker also funds the receipt.
         Transaction { payer: stranger, ..honest }.encode().unwrap().into(),
         changed(&withdrawal, |payer, _| *payer = stranger),
         changed(&withdrawal, |_, calls| calls.push(assign.clone())),
@@ -198,12 +207,12 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     }
 }
 
-/// Its accounts can be listed elsewhere.
+/// A versioned message can load accounts from a lookup table, which a signer can't inspect.
 #[test]
 fn a_versioned_message_is_refused() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let legacy = changed(&withdrawal, |_, _| {});
-    // Version 0, without a look-up table, and with one that has an account to write to.
+    // Version 0: first without a lookup table, then with one that supplies a writable account.
     let table = [&[1][..], &[5; 32], &[1, 0], &[0]].concat();
     for tables in [vec![0], table] {
         let versioned = Bytes([&[0x80][..], legacy.as_slice(), &tables].concat());
@@ -212,7 +221,8 @@ fn a_versioned_message_is_refused() {
     }
 }
 
-/// Every attempt of a transfer creates it.
+/// Fee bumps and cancellations create the same receipt as the original payment, which makes them
+/// mutually exclusive.
 #[test]
 fn only_attempts_of_the_same_transfer_share_a_receipt() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
@@ -225,14 +235,16 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other = Transaction { transfer: other, ..first.clone() };
     assert_ne!(other.receipt(), first.receipt());
-    // An account that has nothing at the end of its transaction doesn't exist.
+    // An account with no lamports is deleted when the transaction ends, so an unfunded receipt
+    // would exclude nothing.
     let vanishes = Transaction { rent: 0, ..first };
     for wrong in [other, vanishes] {
         refused(withdrawal.judge(wrong.encode().unwrap().into()), ErrorCode::SignerIntentMismatch);
     }
 }
 
-/// The wallet's omnibus address pays for tokens, and clients' addresses for coins.
+/// In a sweep, the deposit address signs for the funds and the omnibus address for the receipt. The
+/// omnibus address must pay the fee of a token sweep, and the deposit address that of a SOL sweep.
 #[test]
 fn a_move_from_a_clients_address_is_signed_by_both_keys() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
@@ -240,7 +252,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
     for asset in [withdrawal.intent.asset, token] {
         withdrawal.intent.asset = asset;
         withdrawal.intent.max_fee = Amount::new(10_000_000);
-        // The reservation covers the fee.
+        // Reserve enough SOL to cover the fee.
         withdrawal.reserve_native(20_000_000);
         let context = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
         let honest = transaction(&context, Some(&withdrawal.intent));
@@ -259,7 +271,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
     }
 }
 
-/// The mint, the program and the decimals are compared.
+/// The mint, the token program and the decimals must all match.
 #[test]
 fn a_token_must_match_the_policy() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
@@ -283,7 +295,8 @@ fn a_token_must_match_the_policy() {
     }
 }
 
-/// Proofs of possession are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
+/// A proof of possession signs 32 bytes, so no 32-byte message may parse as a transaction
+/// (`docs/decisions/0037-ed25519-in-shares.md`).
 #[test]
 fn no_transaction_is_as_short_as_a_proof_of_possession() {
     let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
@@ -298,6 +311,7 @@ fn no_transaction_is_as_short_as_a_proof_of_possession() {
 fn the_accounts_that_a_transaction_opens_are_found_in_it() {
     let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let transaction = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
+    // One all-zero signature, followed by the message.
     let raw = [&[1][..], &[0; 64], &transaction.encode().unwrap()].concat();
     assert_eq!(opened_account_indices(&raw).unwrap(), [1], "after the payer");
     assert!(opened_account_indices(&raw[1..]).is_err());

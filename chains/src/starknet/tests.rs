@@ -1,6 +1,10 @@
-//! Compares transactions with those of starknet.js, and tries what only Starknet has, such as a second call or an
-//! upgrade of the account. `check/tests.rs` has what all networks share, and `tests/vectors/SOURCES.md` says where the
-//! vectors come from.
+//! Starknet transactions: compatibility with starknet.js, account deployment, fee bumps, and
+//! Starknet-specific attacks such as a second call or an account upgrade.
+//!
+//! The *ledger nonce* is the on-chain nonce minus 1, because nonce 0 deploys the account. Checks
+//! common to all networks are in `check/tests.rs`, as is the fixture [`ApprovedWithdrawal`], which
+//! runs a signer's checks on a transaction. The sources of the vectors are listed in
+//! `tests/vectors/SOURCES.md`.
 
 use super::{
     AccountDeployment, Starknet, StarknetTxParams, account, signed, submission, token,
@@ -21,9 +25,10 @@ use strongroom_domain::{
     transfer::ReturnPurpose, wallet::ConflictKey,
 };
 
+/// A client's deposit address.
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
-/// A payment, or a cancellation, with this nonce of the ledger.
+/// Encodes a payment of `pays`, or a cancellation for `None`.
 pub(crate) fn unsigned(
     context: &WalletContext<'_>,
     pays: Option<&Intent>,
@@ -40,14 +45,17 @@ pub(crate) fn unsigned(
     Transaction { pays, ..draft }.encode(&account(context.sender()).unwrap()).into()
 }
 
+/// The contents of `starknet.json`.
 #[derive(Deserialize)]
 struct Vectors {
     own: Address,
     payee: Address,
     strk: Address,
     usdc: Address,
+    /// Valid transactions, in the order of [`expected_transactions`].
     ours: Vec<Vector>,
     first: FirstVector,
+    /// Transactions that signers must reject.
     others: Vec<Vector>,
 }
 
@@ -60,6 +68,8 @@ struct Vector {
     signature: Value,
 }
 
+/// What accompanies an account's first payment: the constructor calldata, the deployment's
+/// signature, and the signature of the empty transaction that can replace the deployment.
 #[derive(Deserialize)]
 struct FirstVector {
     constructor: Value,
@@ -71,7 +81,8 @@ fn vectors() -> Vectors {
     serde_json::from_str(include_str!("../../tests/vectors/starknet.json")).unwrap()
 }
 
-/// The transactions of the vectors, as we write them.
+/// Our representation of the valid vectors: a STRK payment, a token payment, a cancellation, and an
+/// account's first payment.
 fn made(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
     let [to, strk, usdc] =
         [payee, strk, usdc].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
@@ -108,8 +119,9 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
     }
 }
 
-/// Anybody can deploy an account, and then its deployment by us fails for ever.
-/// The payment then uses up the deployment's account nonce instead.
+/// Deployment is permissionless, and ours can never succeed once a third party has deployed the
+/// account. The first payment therefore also carries an empty transaction (`instead`) that consumes
+/// nonce 0 in that case.
 #[test]
 fn the_first_payment_of_an_address_deploys_its_account() {
     let vectors = vectors();
@@ -126,7 +138,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(deployment["constructor_calldata"], vectors.first.constructor);
     assert_eq!(instead["signature"], vectors.first.instead);
     assert_eq!((&instead["nonce"], &instead["calldata"]), (&json!("0x0"), &json!(["0x0"])));
-    // Both count towards the max fee. The ledger has one nonce for all of them.
+    // The deployment and the payment both count toward the max fee, and share ledger nonce 0.
     let later = Starknet.decode(&withdrawal.wallet_context(), &vectors.ours[0].unsigned).unwrap();
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
@@ -134,7 +146,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     refused(withdrawal.judge(first), ErrorCode::SignerIntentMismatch);
 }
 
-/// A second call and an upgrade are among the refused transactions.
+/// The rejected vectors include a second call and an account upgrade.
 #[test]
 fn only_plain_payments_are_accepted() {
     let Vectors { others, usdc, .. } = vectors();
@@ -162,7 +174,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     for wrong in [wrong, native] {
         refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     }
-    // The client's address pays for its own moves.
+    // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
     let of_client = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
     let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
@@ -185,6 +197,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     }
 }
 
+/// Encodes a token payment directly, since [`unsigned`] requires the token to be in the policy.
 fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
     let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let [token, to] =
@@ -209,7 +222,8 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
         Starknet.replace(&withdrawal.wallet_context(), &stuck, &crate::TxParams::new(&tx_params))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
-        // The market's price is 60, of which 44 are needed: a tenth more than 40.
+        // The planner offers twice the market price (60) if the max fee allows, and otherwise as
+        // little as 44, which is 10% above the original 40.
         for (max_fee, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
             let planned = next(returns, max_fee).unwrap();
             let decoded = Starknet.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
@@ -229,7 +243,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     }
 }
 
-/// starknet.js made the vectors' addresses.
+/// The checksummed addresses in the vectors come from starknet.js.
 #[test]
 fn a_checksum_reveals_a_wrong_letter_in_an_address() {
     let Vectors { payee, .. } = vectors();

@@ -1,6 +1,9 @@
-//! Compares transactions with those of TronWeb, and tries what only Tron has, such as a change of permissions.
-//! `check/tests.rs` has what all networks share, such as `ApprovedWithdrawal`: a wallet with an approved payment.
-//! `tests/vectors/SOURCES.md` says where the vectors come from.
+//! Tron transactions: compatibility with TronWeb, expiry, and Tron-specific attacks such as a
+//! permission update.
+//!
+//! Checks common to all networks are in `check/tests.rs`, as is the fixture [`ApprovedWithdrawal`],
+//! which runs a signer's checks on a transaction. The sources of the vectors are listed in
+//! `tests/vectors/SOURCES.md`.
 
 use super::{
     Tron, TronTxParams, address, expires_ms, token,
@@ -17,15 +20,17 @@ use strongroom_domain::{
     AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Timestamp, TransferId,
 };
 
+/// A client's deposit address.
 const CLIENT: AddressPath = AddressPath::deposit(1);
+/// The fee limit of token payments, in sun.
 const FEE_LIMIT: u64 = 1_000_000;
 
-/// A payment that is valid for an hour.
+/// Encodes a payment that expires an hour after [`NOW`].
 pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
     until(context, pays, NOW.plus_seconds(3_600))
 }
 
-/// A payment that expires at this time.
+/// Encodes a payment that expires at `expires`.
 pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timestamp) -> Bytes {
     let network = context.active_wallet.network;
     let token = context.tokens.get(pays.asset);
@@ -43,6 +48,7 @@ pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timesta
     Transaction { amount, ..transaction }.encode().unwrap().into()
 }
 
+/// The contents of `tron.json`.
 #[derive(Deserialize)]
 struct Vectors {
     transfer: TransferId,
@@ -51,7 +57,7 @@ struct Vectors {
     own: String,
     payee: String,
     usdt: String,
-    /// A payment of TRX and one of USDT, as we write them.
+    /// Two valid payments, of TRX and of USDT.
     ours: Vec<Vector>,
     /// Transactions that signers must refuse.
     others: Vec<Vector>,
@@ -76,6 +82,7 @@ fn transactions_match_those_of_tronweb() {
         [own, payee, usdt].map(|text| address::parse(Network::TRON, &text).unwrap());
     let bytes: [u8; 32] = hex::decode(block).unwrap().try_into().unwrap();
     let native = Transaction {
+        // The reference block (TAPOS): bytes 6 and 7 of the block ID, and the 8 bytes after them.
         block: ([bytes[6], bytes[7]], bytes[8..16].try_into().unwrap()),
         expires_ms: expires,
         mark: mark(transfer),
@@ -108,7 +115,7 @@ fn transactions_match_those_of_tronweb() {
     }
 }
 
-/// A permission change is among the refused transactions.
+/// The rejected vectors include a permission update.
 #[test]
 fn only_plain_payments_are_accepted() {
     let Vectors { others, usdt, .. } = vectors();
@@ -135,7 +142,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
         &Intent { asset: other, ..withdrawal.intent.clone() },
     );
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
-    // The client's address pays for its own moves.
+    // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
     let moved = unsigned(
         &WalletContext { from: CLIENT, ..withdrawal.wallet_context() },
         &withdrawal.intent,
@@ -146,7 +153,8 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
 }
 
-/// Two clients can withdraw the same amount to the same exchange in the same second.
+/// Tron has no nonces, and two clients may withdraw the same amount to the same address in the same
+/// second. Each transaction therefore carries a tag of its transfer.
 #[test]
 fn no_two_transfers_have_the_same_transaction() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
@@ -159,6 +167,7 @@ fn no_two_transfers_have_the_same_transaction() {
     refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
 }
 
+/// Without nonces, two attempts could both confirm unless the first has provably expired.
 #[test]
 fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
@@ -181,7 +190,8 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, withdrawal.intent.amount));
 }
 
-/// Tron's transactions are signed by their SHA-256, as proofs of possession are.
+/// Tron transactions and proofs of possession are both signed as a SHA-256 hash, so a proof's
+/// preimage must never parse as a transaction.
 #[test]
 fn a_proof_of_possession_is_no_transaction() {
     let proof = [proof_of_possession::DOMAIN, b"a statement"].concat();

@@ -1,4 +1,5 @@
-//! The scenario's IDs. Tests refer to deposits, transfers and signers by a number `n`.
+//! Fixed IDs for the shared [scenario](crate::scenario). Tests refer to deposits, transfers and
+//! signers by a small number `n`, which this module maps to an ID.
 
 use strongroom_domain::{
     AccountId, Asset, DepositId, KeyId, Network, ProposalId, SignerId, TransferId, UserId,
@@ -11,13 +12,15 @@ use uuid::Uuid;
 /// The security officer.
 pub const SECURITY_OFFICER: UserId = UserId(Uuid::from_u128(5));
 
-/// The Litecoin wallet, which has UTXOs and a 2-of-3 MPC key.
+/// The Litecoin wallet: UTXO-based, with a 2-of-3 MPC key held by signers 1 to 3.
 pub const LTC: TestWallet = TestWallet { network: Network::LITECOIN_REGTEST, id: 0x20 };
-/// The Ethereum wallet, which has account nonces and a key in the HSM of signer 4.
+/// The Ethereum wallet: account-based, with its key in the HSM of signer 4.
 pub const ETH: TestWallet = TestWallet { network: Network::ETHEREUM_DEV, id: 0x21 };
 
-/// The number of the only transfer with an external ID. It withdraws LTC on the day of the genesis entry.
+/// The number of the only transfer with an external ID: an LTC withdrawal whose order date is the
+/// day of the genesis entry.
 pub const ORDER: u8 = 211;
+/// The external ID of transfer [`ORDER`].
 pub(crate) const EXTERNAL_ID: &str = "payout-4711";
 
 /// The IDs of a wallet, its key, and the client's account in its network's native asset.
@@ -29,30 +32,32 @@ pub struct TestWallet {
 }
 
 impl TestWallet {
-    /// The client's account.
+    /// The ID of the client's account in the network's native asset.
     pub fn account(self) -> AccountId {
         AccountId(Uuid::from_u128(self.id))
     }
 
-    /// The wallet itself.
+    /// The wallet's ID.
     pub fn wallet(self) -> WalletId {
         WalletId(Uuid::from_u128(0x100 + self.id))
     }
 
-    /// The wallet's key.
+    /// The ID of the wallet's key.
     pub fn key(self) -> KeyId {
         KeyId(Uuid::from_u128(0x200 + self.id))
     }
 
-    /// Deposit `n` to this wallet.
+    /// The ID of deposit `n` to this wallet.
     pub fn deposit(self, n: u8) -> DepositId {
         DepositId::derive(self.network, &self.deposit_place(n))
     }
 
+    /// The on-chain location of deposit `n`: an outpoint on Litecoin, a txid on Ethereum.
     pub(crate) fn deposit_place(self, n: u8) -> String {
         if self == LTC { format!("{}:0", txid(n)) } else { txid(n).to_string() }
     }
 
+    /// The ID of the proposal that creates the wallet's key.
     pub(crate) fn key_proposal(self) -> ProposalId {
         ProposalId(Uuid::from_u128(0x300 + self.id))
     }
@@ -61,6 +66,7 @@ impl TestWallet {
         self.network.native_asset()
     }
 
+    /// The protocol, threshold and participants of the wallet's key.
     pub(crate) fn plan(self) -> CeremonyPlan {
         let (protocol, threshold, signers) = if self == LTC {
             (Protocol::FrostSecp256k1Tr, 2, 1..=3)
@@ -72,12 +78,12 @@ impl TestWallet {
     }
 }
 
-/// Signer `n`, from 1 to 4.
+/// The ID of signer `n`, from 1 to 4.
 pub fn signer(n: u8) -> SignerId {
     SignerId(Uuid::from_u128(0x400 + u128::from(n)))
 }
 
-/// Transfer `n`.
+/// The ID of transfer `n`. For [`ORDER`], it is derived from the external ID.
 pub fn transfer(n: u8) -> TransferId {
     if n == ORDER {
         let day = "2026-11-22".parse().unwrap();
@@ -86,7 +92,7 @@ pub fn transfer(n: u8) -> TransferId {
     TransferId(Uuid::from_u128(0x500 + u128::from(n)))
 }
 
-/// The proposal for [`transfer`] `n`.
+/// The ID of the proposal that approves [`transfer`] `n`.
 pub fn transfer_proposal(n: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x600 + u128::from(n)))
 }

@@ -1,11 +1,14 @@
-//! A scenario on [`TestLedger`](strongroom_domain_testkit::TestLedger) for the tests of everything that reads a log:
-//! projections, the replay tool, the mirror and the compliance server.
+//! A shared test scenario, built on [`TestLedger`](strongroom_domain_testkit::TestLedger), for
+//! everything that reads the event log: projections, the replay tool, the mirror and the compliance
+//! server.
 //!
-//! One client has an account and a wallet on each of two networks. The wallets' keys, addresses and signatures are real by
-//! default, so the log also passes the content checks in `chains`.
+//! One client has an account and a wallet on each of Litecoin and Ethereum. Keys, addresses and
+//! signatures are real by default, so the log also passes the cryptographic checks in `chains`.
+//! Start from a stage in [`scenario`], and extend it with [`Steps`].
 //!
-//! `projections/tests/golden/read-model.txt` and `docs/audit/sample-report.html` pin the scenario's IDs, users and times.
-//! That is why its signers, wallets and transfers have other IDs than those in [`strongroom_domain_testkit::names`].
+//! The golden files `projections/tests/golden/read-model.txt` and `docs/audit/sample-report.html`
+//! depend on the scenario's IDs, users and timestamps. That is why its signers, wallets and
+//! transfers don't use the IDs in [`strongroom_domain_testkit::names`].
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! The scenario's log at each of its stages, from [`genesis_only`] to [`sample_with_book_transfer`].
+//! Builds the shared test scenario's event log at each of its stages, from [`genesis_only`] to
+//! [`sample_with_book_transfer`]. Tests pick a stage and extend it with [`Steps`](crate::Steps).
 
 use crate::{
     Steps as _,
@@ -47,13 +48,14 @@ pub fn sample() -> TestLedger {
     transact(unfunded())
 }
 
-/// Like [`sample`], but a second later: a different valid history with the same keys.
+/// Like [`sample`], but starting one second later: a different, valid history under the same keys.
 pub fn rewritten_sample() -> TestLedger {
     let keys = real_keys();
     transact(create_wallets(initialize(&keys, 1), &keys))
 }
 
-/// Like [`sample`], and the last entry moves 300 base units of the client's LTC to another client.
+/// Like [`sample`], plus a final entry that moves 300 base units of the client's LTC to another
+/// client.
 pub fn sample_with_book_transfer() -> TestLedger {
     let mut ledger = sample();
     let other = ledger.open_for_another_client(1);
@@ -61,7 +63,8 @@ pub fn sample_with_book_transfer() -> TestLedger {
     ledger
 }
 
-/// Takes withdrawal 1, of [`HALF`] an ether, from approved to confirmed. The key of `seed` signs it.
+/// Takes withdrawal 1, of [`HALF`] an ether, from approved to confirmed, signing it with the key
+/// derived from `seed`.
 pub fn complete_withdrawal(ledger: &mut TestLedger, intent: &Intent, seed: u8) {
     let unsigned = unsigned_tx(intent, 0);
     ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
@@ -71,9 +74,10 @@ pub fn complete_withdrawal(ledger: &mut TestLedger, intent: &Intent, seed: u8) {
     ledger.confirm_transfer(1, HALF, 40_000_000_000_000, 0).unwrap();
 }
 
+/// Writes the genesis entry, `delay_s` seconds after the test clock's start.
 fn initialize(keys: &[WalletKeys; 2], delay_s: u64) -> TestLedger {
     let mut ledger = TestLedger::empty();
-    // Each entry gets its own microsecond, so that a time identifies it.
+    // Give each entry its own microsecond, so that a timestamp identifies one entry.
     ledger.tick_us = 1;
     ledger.actor = "worker";
     ledger.wait(delay_s);
@@ -112,6 +116,7 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
     }
 }
 
+/// Creates each wallet with its key, the client's account and its first addresses.
 fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestLedger {
     for (ids, keys) in [(LTC, ltc), (ETH, eth)] {
         create_key(&mut ledger, ids, keys);
@@ -131,6 +136,7 @@ fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestL
     ledger
 }
 
+/// Runs a key ceremony from the request through the proof of possession.
 fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
     let (proposal, plan, key) = (ids.key_proposal(), ids.plan(), ids.key());
     ledger.run(Command::RequestKey {
@@ -141,6 +147,7 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
         expires_at: ledger.in_an_hour(),
     });
     ledger.approve(proposal, &[ANN, BEN]);
+    // Only an MPC key has DKG rounds. Their content is a placeholder.
     for signer in plan.participants.iter().copied().filter(|_| plan.threshold > 1) {
         let published = RoundPublished { signer, epoch: 1, round: 1, package: Bytes(vec![1, 2]) };
         ledger.run(Command::PublishRound { key, published });
@@ -153,6 +160,7 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
     ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
 }
 
+/// Adds the deposits and withdrawals of [`sample`].
 fn transact(mut ledger: TestLedger) -> TestLedger {
     ledger.receive(ETH, 1, 2 * HALF);
     ledger.receive(LTC, 2, 700_000);

@@ -1,4 +1,5 @@
-//! Wallet keys from fixed seeds, with addresses and signatures that a real network would accept.
+//! Wallet keys for the shared [scenario](crate::scenario), with addresses and signatures that a
+//! real network would accept. A *seed* is one byte, repeated to form a private key.
 
 use crate::ids::{ETH, LTC, TestWallet};
 use bitcoin::key::{Keypair, TapTweak as _};
@@ -14,7 +15,7 @@ use strongroom_domain::{Address, Bytes, Intent, Network, key::Protocol};
 
 /// The seed of the Ethereum wallet's key.
 pub const ETH_SEED: u8 = 7;
-/// The seed of an outside key, whose address receives the Ethereum withdrawals.
+/// The seed of an external key, whose address receives the Ethereum withdrawals.
 pub const STRANGER_SEED: u8 = 8;
 /// The seed of the Litecoin wallet's key.
 const LTC_SEED: u8 = 9;
@@ -25,11 +26,12 @@ pub struct WalletKeys {
     pub(crate) deposit: Address,
     pub(crate) change: Address,
     pub(crate) destination: Address,
-    /// Signs the proof of possession.
+    /// Signs the given proof-of-possession message.
     pub(crate) prove: fn(&str) -> Bytes,
 }
 
-/// Values that only `domain` accepts. Each address begins with `prefix`.
+/// Dummy keys that pass the checks in `domain` but not those in `chains`. Each address begins with
+/// `prefix`.
 pub fn placeholder_keys(prefix: &str) -> WalletKeys {
     let address = |name: &str| format!("{prefix}{name}").parse().unwrap();
     WalletKeys {
@@ -41,11 +43,12 @@ pub fn placeholder_keys(prefix: &str) -> WalletKeys {
     }
 }
 
+/// The default keys of [`LTC`] and [`ETH`], in that order.
 pub(crate) fn real_keys() -> [WalletKeys; 2] {
     [ltc_keys(), eth_keys::<ETH_SEED, STRANGER_SEED>()]
 }
 
-/// The secp256k1 key of this seed.
+/// The secp256k1 private key derived from `seed`.
 pub fn secret_key(seed: u8) -> SigningKey {
     SigningKey::from_bytes(&[seed; 32].into()).unwrap()
 }
@@ -55,7 +58,8 @@ pub fn compressed_key(key: &SigningKey) -> [u8; 33] {
     key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
 }
 
-/// The keys of an Ethereum wallet with the seed `SEED`, which withdraws to the address of the seed `OTHER`.
+/// The keys of an Ethereum wallet derived from `SEED`, whose allowlisted destination is derived
+/// from `OTHER`.
 pub fn eth_keys<const SEED: u8, const OTHER: u8>() -> WalletKeys {
     let address =
         |seed| address_of(Network::ETHEREUM_DEV, &compressed_key(&secret_key(seed))).unwrap();
@@ -93,7 +97,8 @@ pub fn ltc_keys() -> WalletKeys {
     }
 }
 
-/// Signs with the key of a wallet.
+/// Signs as the wallet's signers would: ECDSA for [`ETH`], and BIP 340 with the Taproot-tweaked
+/// child key for [`LTC`].
 pub fn sign_as_wallet(ids: TestWallet, payload: &SigningPayload) -> [u8; 64] {
     let hash = payload.hash().unwrap();
     if ids == ETH {
@@ -108,16 +113,16 @@ pub fn sign_as_wallet(ids: TestWallet, payload: &SigningPayload) -> [u8; 64] {
     secp.sign_schnorr_no_aux_rand(&Message::from_digest(hash), &pair).serialize()
 }
 
-/// A signature with a low s value. Others are refused.
+/// Makes an ECDSA signature normalized to low s, since high-s signatures are rejected.
 pub fn sign_low_s(key: &SigningKey, digest: &[u8; 32]) -> Signature {
     let signature: Signature = key.sign_prehash(digest).unwrap();
     signature.normalize_s().unwrap_or(signature)
 }
 
-/// The most that a transaction of [`unsigned_tx`] can cost: 21,000 gas at 2 gwei, in wei.
+/// The maximum fee of a transaction from [`unsigned_tx`], in wei: 21,000 gas at 2 gwei.
 pub const HIGHEST_COST: u128 = 42_000_000_000_000;
 
-/// The Ethereum transaction for an intent.
+/// Builds the Ethereum transaction for `intent`, with fixed gas prices.
 pub fn unsigned_tx(intent: &Intent, account_nonce: u64) -> UnsignedTx {
     let limit = MIN_GAS;
     let max_fee_per_gas = 2_000_000_000;
@@ -127,14 +132,14 @@ pub fn unsigned_tx(intent: &Intent, account_nonce: u64) -> UnsignedTx {
     ethereum::build(chain, intent, account_nonce, gas).unwrap()
 }
 
-/// Signs with the key of this seed. The wallet's own is [`ETH_SEED`].
+/// Signs with the key derived from `seed`. Pass [`ETH_SEED`] for the wallet's key.
 pub fn signed_tx(unsigned: &UnsignedTx, seed: u8) -> SignedTx {
     let key = secret_key(seed);
     let signature = sign_low_s(&key, &unsigned.signing_hash());
     unsigned.assemble(&compressed_key(&key), &signature.to_bytes().into()).unwrap()
 }
 
-/// Like [`signed_tx`], but with a chosen signing nonce.
+/// Like [`signed_tx`], but with a chosen ECDSA nonce `k` (not the account nonce).
 pub fn signed_tx_with_nonce(unsigned: &UnsignedTx, seed: u8, nonce: u64) -> SignedTx {
     let key = secret_key(seed);
     let digest = unsigned.signing_hash();

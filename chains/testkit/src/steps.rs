@@ -1,4 +1,8 @@
-//! The steps with which tests continue the scenario.
+//! [`Steps`], an extension trait with which tests append deposits, withdrawals and governance
+//! changes to the shared [scenario](crate::scenario).
+//!
+//! A number `n` identifies a deposit, transfer or signer (see [`crate::ids`]). An *attempt* is one
+//! candidate transaction for a transfer.
 
 use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
 use strongroom_domain::{
@@ -25,27 +29,28 @@ use uuid::Uuid;
 /// The events of a step's last command, or the refusal that stopped it.
 pub type Outcome = Result<Vec<Event>, Refusal>;
 
-/// Steps on a ledger from [`crate::scenario`]. Amounts are in base units. A step that returns no [`Outcome`] must succeed.
+/// Operations on a ledger from [`crate::scenario`]. Amounts are in base units. Steps that don't
+/// return an [`Outcome`] panic if a command is refused.
 pub trait Steps {
     /// The client's first deposit address in this wallet.
     fn deposit_address(&self, ids: TestWallet) -> Address;
     /// The allowlisted address on this wallet's network.
     fn destination(&self, ids: TestWallet) -> Address;
-    /// The policy in force, with the next version number.
+    /// A copy of the current policy, with its version incremented.
     fn next_policy(&self) -> Policy;
     /// Records `who`'s vote.
     fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Vote) -> Outcome;
-    /// Opens a proposal with this ID, and lets a quorum approve it.
+    /// Opens a proposal with this ID, and has Ann and Ben approve it.
     fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome;
-    /// Like [`Self::try_pass`], with a new ID, for a proposal that must succeed.
+    /// Like [`Self::try_pass`], but generates the ID and panics on a refusal.
     fn pass_proposal(&mut self, subject: Subject) -> ProposalId;
     /// Approves and enacts a policy.
     fn pass_policy(&mut self, policy: Policy);
-    /// Enrolls a service account for 30 days. Its key is [`key_of`] its ID.
+    /// Enrolls a service account for 30 days. Its key is derived from its ID by [`key_of`].
     fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>);
     /// Records the build that signer `n` reports, with an optional remote attestation.
     fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>);
-    /// Records an address. A deposit address belongs to the client's account.
+    /// Records a derived address. A deposit address is assigned to the client's account.
     fn derive_address(
         &mut self,
         ids: TestWallet,
@@ -62,19 +67,19 @@ pub trait Steps {
         from: &[(AccountId, u128)],
         to: &[(AccountId, u128)],
     ) -> ProposalId;
-    /// Deposit `n` to [`Self::deposit_address`], as a node reports it.
+    /// Builds the event for deposit `n` to [`Self::deposit_address`], without recording it.
     fn deposit_seen(&self, ids: TestWallet, n: u8, amount: u128) -> DepositSeen;
     /// Records deposit `n` as unconfirmed.
     fn see_deposit(&mut self, ids: TestWallet, n: u8, amount: u128) -> Outcome;
-    /// Confirms deposit `n`.
+    /// Credits deposit `n`, with two confirmations.
     fn credit_deposit(&mut self, ids: TestWallet, n: u8) -> Outcome;
     /// Records and confirms deposit `n`.
     fn receive(&mut self, ids: TestWallet, n: u8, amount: u128);
-    /// The intent of withdrawal `n` to [`Self::destination`].
+    /// Builds the intent (the terms to approve) of withdrawal `n` to [`Self::destination`].
     fn intent(&self, ids: TestWallet, n: u8, amount: u128, max_fee: u128) -> Intent;
     /// Requests withdrawal `n`. Its proposal expires in an hour.
     fn request_withdrawal(&mut self, intent: Intent, n: u8) -> Outcome;
-    /// Authorizes an attempt of transfer `n`. See [`spends`] for its funds.
+    /// Authorizes an attempt of transfer `n`. [`spends`] selects its UTXO or nonce.
     fn authorize_attempt(&mut self, n: u8, attempt: u32, unsigned: Bytes, fee: u128) -> Outcome;
     /// Records that signer 1 refused the first attempt.
     fn refuse_attempt(&mut self, n: u8) -> Outcome;
@@ -82,7 +87,8 @@ pub trait Steps {
     fn record_signed(&mut self, n: u8, raw: Bytes, txid: String) -> Outcome;
     /// Confirms the first attempt. `change` is the amount of its change output, or 0 if it has none.
     fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome;
-    /// Fails transfer `n`, with the abstentions of all signers that its attempts named.
+    /// Fails transfer `n`, with an abstention (a signed commitment not to sign) from every signer
+    /// that its attempts named.
     fn fail_transfer(&mut self, n: u8, reason: String) -> Outcome;
 }
 

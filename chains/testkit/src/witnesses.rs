@@ -1,4 +1,7 @@
-//! The scenario's witnesses. They are its four signers, and a checkpoint is witnessed once three have cosigned it.
+//! Witness keys and cosigned checkpoints for the shared [scenario](crate::scenario).
+//!
+//! A checkpoint is a signed tree head of the event log. The scenario's four signers act as its
+//! witnesses, and it counts as *witnessed* once three have cosigned it.
 
 use crate::ids::signer;
 use ed25519_dalek::SigningKey;
@@ -38,7 +41,8 @@ pub fn witness_policy_for(log: &LogKeys) -> WitnessPolicy {
     WitnessPolicy::majority(log.verifier(), (1..=4).map(witness).collect(), 3).unwrap()
 }
 
-/// A checkpoint that the log and these witnesses signed an hour after the genesis entry.
+/// A checkpoint of `head`, signed by the log and cosigned by `witnesses` an hour after the genesis
+/// entry.
 pub fn cosigned(head: TreeHead, witnesses: impl IntoIterator<Item = u8>) -> Note {
     cosigned_for(&log_keys(LOG, 0), head, witnesses)
 }

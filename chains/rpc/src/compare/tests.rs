@@ -1,5 +1,11 @@
-//! Not every deviation between the log and the chain is a discrepancy: what is on its way, or waits for confirmations,
-//! is none. Most tests compare the wallet of a [`WalletLog`] with what a node reports.
+//! Tests the reconciliation of a wallet's funds in the event log against a node's scan of the
+//! chain.
+//!
+//! Not every difference is a discrepancy: in-flight transactions, unconfirmed deposits and events
+//! logged during the scan must be tolerated, without masking a real loss. Most tests build a
+//! [`WalletLog`], compare it with handwritten scan results, and assert on the [`Gap`]: `More` is a
+//! surplus on chain, and `Less` is a shortfall. An *item* is an NFT or another token with an ID
+//! within a collection.
 
 use super::*;
 use crate::{
@@ -31,9 +37,10 @@ const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 /// The number of confirmations that the policy requires.
 const REQUIRED: u32 = 3;
-/// Just enough confirmations.
+/// The lowest confirmation count that satisfies [`REQUIRED`].
 const DEEP: u64 = 3;
 
+/// Returns output 0 of a fake transaction whose txid is derived from `n`.
 fn outpoint(n: u8) -> OutPoint {
     OutPoint { txid: format!("{n:02x}").repeat(32).into(), vout: 0 }
 }
@@ -45,10 +52,11 @@ fn utxo(n: u8, amount: u128, confirmations: u64) -> OnChainBalance {
     OnChainBalance { address, asset: LTC, amount: Amount::new(amount), outpoint, confirmations }
 }
 
-/// The log's state, with one wallet.
+/// Event-log state with a single wallet, built by applying events directly.
 struct WalletLog(State);
 
 impl WalletLog {
+    /// Creates a hot wallet that has an omnibus address and no funds.
     fn on(network: Network) -> Self {
         let mut book = Self(State::default());
         let key = KeyId(Uuid::from_u128(4));
@@ -59,31 +67,36 @@ impl WalletLog {
         book
     }
 
+    /// Applies an event to the state.
     fn put(&mut self, stream: Stream, event: impl Into<Event>) {
         self.0.apply(stream, &event.into(), Timestamp::EPOCH).unwrap();
     }
 
+    /// Applies an event to the stream of [`WALLET`].
     fn wallet(&mut self, event: impl Into<WalletEvent>) {
         self.put(Stream::Wallet(WALLET), event.into());
     }
 
+    /// Applies an event to the stream of [`TRANSFER`].
     fn transfer(&mut self, event: impl Into<TransferEvent>) {
         self.put(Stream::Transfer(TRANSFER), event.into());
     }
 
+    /// Credits deposit `n` to the omnibus address of an account-based wallet.
     fn received(&mut self, n: u128, asset: Asset, amount: u128) {
         let deposit = DepositId(Uuid::from_u128(n));
         let path = AddressPath::OMNIBUS;
         self.wallet(FundsReceived { deposit, path, asset, amount: Amount::new(amount) });
     }
 
+    /// Adds UTXO `n` to the wallet.
     fn utxo(&mut self, n: u8, amount: u128) {
         let path = AddressPath::OMNIBUS;
         let utxo = Utxo::new(outpoint(n), Amount::new(amount), path);
         self.wallet(UtxoAdded { utxo });
     }
 
-    /// Reserves UTXO `n`, and signs a transaction that spends it and has the id of `transaction`.
+    /// Records a signed withdrawal that reserves UTXO `n` and has the same txid as `transaction`.
     fn signed(&mut self, n: u8, transaction: &OutPoint) {
         let intent = Intent {
             transfer: TRANSFER,
@@ -135,11 +148,13 @@ impl WalletLog {
         self.transfer(AttemptSigned { attempt: 1, raw, transaction });
     }
 
+    /// Takes the snapshot of the wallet's funds that a scan starts from.
     fn recorded(&self) -> RecordedFunds {
         self.copied().0
     }
 
-    /// What the log knows of the wallet's funds, and the items that may be at its addresses.
+    /// Copies the wallet's funds in batches, as a scan does, and collects the items to look for at
+    /// each address.
     fn copied(&self) -> (RecordedFunds, NftCandidates) {
         let mut items = NftCandidates::new();
         let mut recorded = RecordedFunds::begin(&self.0, WALLET).unwrap();
@@ -151,6 +166,8 @@ impl WalletLog {
         (recorded, items)
     }
 
+    /// Compares the snapshot `recorded` with the scan results `held`, and returns one result per
+    /// asset.
     fn compare_all(
         &self,
         recorded: &RecordedFunds,
@@ -160,14 +177,14 @@ impl WalletLog {
         recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
     }
 
-    /// Compares with the result of a scan that began when the log knew `recorded`. The wallet must
-    /// have only one asset.
+    /// Like [`Self::compare_all`], for a wallet with exactly one asset.
     fn compare(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> DiscrepancyKind {
         let mut results = self.compare_all(recorded, held);
         assert_eq!(results.len(), 1);
         results.remove(0)
     }
 
+    /// Returns the gap between the wallet's current funds and the scan results `held`.
     fn gap(&self, held: &[OnChainBalance]) -> Gap {
         self.compare(&self.recorded(), held).gap()
     }
@@ -179,8 +196,9 @@ impl ReadState for WalletLog {
     }
 }
 
-/// Finishes a scan that began when the log knew `recorded`. The node's chain has only its genesis block, and its mempool
-/// has the transaction of `in_mempool`.
+/// Completes a scan that started from the snapshot `recorded`, including asking a node whether our
+/// own transactions spent the missing UTXOs. The stub node has only the genesis block, and its
+/// mempool contains only the transaction of `in_mempool`.
 async fn gap_after_scan(
     book: &WalletLog,
     mut recorded: RecordedFunds,
@@ -202,6 +220,7 @@ async fn gap_after_scan(
     book.compare(&recorded, held).gap()
 }
 
+/// The block at which the scan observed the chain.
 fn block() -> BlockRef {
     BlockRef { height: 9, hash: "09".repeat(32).into() }
 }
@@ -248,7 +267,7 @@ fn an_unrecorded_utxo_is_a_discrepancy_once_it_is_confirmed() {
     assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::More(Amount::new(70)));
 }
 
-/// A deposit of 70.
+/// Returns the stream and the first event of a deposit of 70 at `outpoint(9)`.
 fn seen(asset: Asset) -> (Stream, DepositSeen) {
     let place = outpoint(9).to_string();
     let deposit = DepositId::derive(asset.network(), &place);
@@ -274,7 +293,8 @@ fn a_deposit_that_waits_for_confirmations_is_no_discrepancy() {
     assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::None);
 }
 
-/// Otherwise users could credit it as a discrepancy, and compliance once more.
+/// Otherwise the deposit could be credited twice: once when users resolve the surplus, and again
+/// when it passes screening.
 #[test]
 fn a_deposit_that_waits_for_compliance_is_no_discrepancy() {
     for asset in [LTC, ETH] {
@@ -295,7 +315,7 @@ fn a_change_during_a_scan_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     let recorded = book.recorded();
-    // A deposit is credited, and the earlier UTXO is spent.
+    // While the node scans, a deposit is credited and the earlier UTXO is spent.
     book.utxo(2, 70);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     book.wallet(UtxosSpent { transfer: TRANSFER });
@@ -304,7 +324,8 @@ fn a_change_during_a_scan_is_no_discrepancy() {
     assert_eq!(book.compare(&recorded, &holdings[..1]).gap(), Gap::None);
 }
 
-/// Tests copy two at a time.
+/// The snapshot is copied in batches (`COPY_BATCH` is 2 in tests). A UTXO that is reserved between
+/// two batches must still be copied.
 #[test]
 fn a_change_while_a_wallet_is_copied_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
@@ -312,7 +333,7 @@ fn a_change_while_a_wallet_is_copied_is_no_discrepancy() {
         book.utxo(n, 500);
     }
     let mut recorded = RecordedFunds::begin(&book.0, WALLET).unwrap();
-    assert!(recorded.copy_utxos(&book.0, WALLET), "there are more");
+    assert!(recorded.copy_utxos(&book.0, WALLET), "more UTXOs remain to be copied");
     book.utxo(0, 70);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
     while recorded.copy_utxos(&book.0, WALLET) {}
@@ -328,12 +349,14 @@ async fn what_an_open_transfer_spends_and_gets_back_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     book.signed(1, &outpoint(2));
-    // Before the transaction is in a block, and after, with its change.
+    // Before the transaction is mined, the node reports its input. Afterwards, it reports the
+    // change.
     assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
     let change = [utxo(2, 400, DEEP)];
     assert_eq!(gap_after_scan(&book, book.recorded(), &change, &outpoint(7)).await, Gap::None);
 }
 
+/// The input is gone, but the node doesn't know our transaction, so another transaction spent it.
 #[tokio::test]
 async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
@@ -373,7 +396,7 @@ fn any_deviation_of_a_balance_is_a_discrepancy() {
     let recorded = book.recorded();
     book.received(8, ETH, 100);
     let gap = book.compare(&recorded, &[balance(900)]).gap();
-    assert_eq!(gap, Gap::None, "what is credited meanwhile is no discrepancy");
+    assert_eq!(gap, Gap::None, "a deposit credited during the scan is not a discrepancy");
 }
 
 #[test]
@@ -400,12 +423,12 @@ fn a_surplus_names_its_address_unless_there_are_several() {
         address
     };
     assert_eq!(where_is(900, 5), Some(client.clone()));
-    assert_eq!(where_is(890, 5), Some(client.clone()), "another address has less");
+    assert_eq!(where_is(890, 5), Some(client.clone()), "a shortfall at another address doesn't matter");
     assert_eq!(where_is(901, 5), None);
 }
 
-/// Tests copy two addresses at a time.
-/// Items are expected where the log has them, and where their client can get them.
+/// A scan looks for an item at the address where the log records it, and at every address of a
+/// client who has an account for it. The wallet's four addresses span several copy batches.
 #[test]
 fn items_are_looked_for_wherever_they_are_expected() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
@@ -452,10 +475,11 @@ fn each_asset_of_a_wallet_is_compared_by_itself() {
         compared.iter().map(|what| (what.about().to_string(), what.gap())).collect();
     let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
     assert_eq!((gap(ETH), gap(usdc)), (Gap::None, Gap::Less(Amount::new(50))));
-    assert_eq!(gap(other), Gap::More(Amount::new(7)), "it arrived before it was admitted");
+    assert_eq!(gap(other), Gap::More(Amount::new(7)), "it arrived before the policy admitted the token");
 }
 
-/// Anybody can make them, as often as they like.
+/// An attacker can mint and send such items at will, so their sum must saturate instead of aborting
+/// the comparison.
 #[test]
 fn too_many_items_of_strangers_are_a_discrepancy_like_others() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
@@ -483,6 +507,7 @@ fn a_comparison_says_what_a_wallet_has_of_each_asset() {
     assert_eq!(on_chain, expected.into());
 }
 
+/// UTXO 1 is spent by our own transaction in the mempool, so only UTXO 2 counts as missing.
 #[tokio::test]
 async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
@@ -494,7 +519,8 @@ async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
     assert_eq!(gap, Gap::Less(Amount::new(70)));
 }
 
-/// Nodes of Solana and Tron report current balances, which include deposits that still need confirmations.
+/// Solana and Tron nodes report current balances, which include deposits that are still confirming.
+/// The log's side must include them too, or they would offset a loss.
 #[test]
 fn a_confirming_deposit_does_not_hide_a_shortfall() {
     let gap_at = |height, on_chain| {
@@ -507,5 +533,5 @@ fn a_confirming_deposit_does_not_hide_a_shortfall() {
     };
     assert_eq!(gap_at(block().height, 120), Gap::None);
     assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));
-    assert_eq!(gap_at(block().height + 1, 50), Gap::None, "it is above the compared block");
+    assert_eq!(gap_at(block().height + 1, 50), Gap::None, "the deposit is in a later block than the scan");
 }

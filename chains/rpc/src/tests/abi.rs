@@ -1,5 +1,8 @@
-//! ABI encoding and decoding, observed through the node clients: real logs, malformed logs and call data.
-//! Topics and selectors are literals, so that these tests don't depend on the declarations that they check.
+//! Tests ABI encoding and decoding through the node clients, with real logs, malformed logs and
+//! call data.
+//!
+//! Topics and selectors are literals, so that these tests don't depend on the declarations that
+//! they check.
 
 use super::{Responses, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
 use crate::{IncomingPayment, NftCandidates, ScanScope, connect};
@@ -7,10 +10,12 @@ use serde_json::{Value, json};
 use strongroom_chains::{Estimate, Payment};
 use strongroom_domain::{Address, Amount, Asset, Network, Tokens};
 
+// Event topics: `Transfer` of ERC-20 and ERC-721, and the two transfer events of ERC-1155.
 const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
 const TRANSFER_SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
 const TRANSFER_BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
 
+// Addresses as ABI words. `block_5_with` treats `FROM` as external and `TO` as ours.
 const FROM: &str = "0000000000000000000000000000000000000000000000000000000000000666";
 const TO: &str = "0000000000000000000000000000000000000000000000000000000000000777";
 /// [`TO`] with nonzero padding.
@@ -18,11 +23,12 @@ const DIRTY: &str = "00000000000000000000004100000000000000000000000000000000000
 /// 2^128 + 7, which a truncating decoder would read as 7.
 const HUGE: &str = "0000000000000000000000000000000100000000000000000000000000000007";
 
+/// Encodes numbers as consecutive 32-byte ABI words, in hex.
 fn words(numbers: &[u128]) -> String {
     numbers.iter().map(|number| format!("{number:064x}")).collect::<Vec<_>>().concat()
 }
 
-/// The source of the data is in `chains/tests/vectors/SOURCES.md`.
+/// `chains/tests/vectors/SOURCES.md` documents the source of the block.
 #[tokio::test]
 async fn a_mainnet_block_yields_its_token_deposits() {
     let vector = include_str!("../../../tests/vectors/ethereum-block-17053184.json");
@@ -45,7 +51,8 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     assert_eq!(json!(deposits.map(describe).collect::<Vec<_>>()), vector["deposits"]);
 }
 
-/// Returns the amounts that one log deposits, and asserts that the valid log after it is still credited.
+/// Scans a block that contains the given log followed by a valid one. Returns the amounts that the
+/// given log deposits, and asserts that the valid log is still credited.
 async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
     let tokens = ["erc20", "erc721", "erc1155"]
         .map(|standard| admitted(&format!("ethereum/{standard}"), &format!("{standard}:{USDC}")));
@@ -67,7 +74,7 @@ async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
     ];
     let mut block = block_5_with(Network::ETHEREUM, &tokens, responses).await.unwrap().unwrap();
     let valid = block.arrivals.pop().unwrap();
-    // A malformed transfer log still takes an index.
+    // A malformed transfer log still consumes an index in the transaction.
     let index = u8::from(!topics.is_empty());
     assert_eq!((valid.place, valid.amount.units()), (format!("{hash}#{index}"), 9));
     block.arrivals.iter().map(|arrival| arrival.amount.units()).collect()
@@ -76,6 +83,7 @@ async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
 #[tokio::test]
 async fn a_malformed_log_is_skipped_without_blocking_the_block() {
     let seven = words(&[7]);
+    // Each case has the log's topics, its data, and the expected deposits.
     let cases: &[(&[&str], String, &[u128])] = &[
         (&[], seven.clone(), &[]),
         (&[TRANSFER, FROM, TO], seven.clone(), &[7]),
@@ -109,17 +117,20 @@ async fn a_malformed_log_is_skipped_without_blocking_the_block() {
     }
 }
 
+/// The data of `TransferBatch` is two offsets, followed by the length-prefixed arrays of IDs and
+/// amounts.
 #[tokio::test]
 async fn a_batch_may_have_any_layout_within_its_data() {
     let cases: &[(String, &[u128])] = &[
         (words(&[64, 160, 2, 1, 2, 2, 7, 8]), &[7, 8]),
-        // Reversed, shared, with a gap, and with trailing data.
+        // Arrays in reverse order, at the same offset, with a gap, and with trailing data.
         (words(&[128, 64, 1, 7, 1, 1]), &[7]),
         (words(&[64, 64, 1, 7]), &[7]),
         (words(&[96, 160, 0, 1, 1, 1, 7]), &[7]),
         (words(&[64, 128, 1, 1, 1, 7, 0]) + "ff", &[7]),
         // An oversized amount doesn't affect the other entries.
         (format!("{}{HUGE}{}", words(&[64, 160, 2, 1, 2, 2]), words(&[8])), &[8]),
+        // Arrays of different lengths, then an offset and lengths that are out of bounds.
         (words(&[64, 160, 2, 1, 2, 1, 7]), &[]),
         (words(&[64, 4096, 1, 1, 1, 7]), &[]),
         (words(&[64, 64, 1 << 40, 7]), &[]),
@@ -134,7 +145,8 @@ async fn a_batch_may_have_any_layout_within_its_data() {
     }
 }
 
-/// An Ethereum node that returns `result` for exactly this call data, and no data for any other.
+/// Stubs an Ethereum node that returns `result` for exactly this call data, and an empty result for
+/// any other.
 fn evm_call(data: &str, result: &str) -> Responses {
     let mut responses = evm_balances(json!("0x"));
     responses.insert(0, (format!("\"0x{data}\"").leak(), json!(format!("0x{result}"))));
@@ -144,6 +156,7 @@ fn evm_call(data: &str, result: &str) -> Responses {
 #[tokio::test]
 async fn each_token_standard_has_its_own_balance_call() {
     let id = words(&[5]);
+    // The selectors are ERC-20's `balanceOf`, ERC-1155's `balanceOf` and ERC-721's `ownerOf`.
     for (standard, item, data, result, expected) in [
         ("erc20", "", format!("70a08231{TO}"), words(&[7]), 7),
         ("erc1155", "#5", format!("00fdd58e{TO}{id}"), words(&[7]), 7),
@@ -196,6 +209,8 @@ async fn optimisms_fees_come_from_its_gas_price_oracle() {
     assert_eq!(node.fee_suggestion().await.unwrap().other_costs, 507);
 }
 
+/// The stub succeeds only if the request contains the expected string: first the function
+/// signature, then the arguments without a selector.
 #[tokio::test]
 async fn tron_calls_carry_the_signature_and_bare_arguments() {
     let (asset, tokens) = admitted("tron/usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");

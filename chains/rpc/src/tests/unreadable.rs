@@ -1,10 +1,14 @@
-//! Blocks that a node can't return. The deposit scanner needs such a block's hash to skip it.
+//! Tests blocks that a node can't return, or that the client can't parse.
+//!
+//! To skip such a block, the deposit scanner still needs its hash, which `resolve_block_hash` must
+//! obtain without reading the block's transactions.
 
 use super::{Responses, block_5, serve};
 use crate::{NodeError, connect};
 use serde_json::{Value, json};
 use strongroom_domain::{Network, Tokens};
 
+/// The hash of block 5.
 fn hash() -> String {
     "05".repeat(32)
 }
@@ -13,7 +17,7 @@ fn rpc_error() -> Value {
     json!({ "code": -32_603, "message": "internal error" })
 }
 
-/// Asserts that block 5 can't be read, and that its hash can.
+/// Asserts that reading block 5 fails, but resolving its hash succeeds.
 async fn assert_skippable(network: Network, responses: Responses) {
     let node = connect(network, serve(responses).await).unwrap();
     let block = node.block(5, &Tokens::default(), &mut |_| true).await;
@@ -25,6 +29,7 @@ fn tron_header() -> Value {
     json!({ "blockID": hash(), "block_header": { "raw_data": { "number": 5 } } })
 }
 
+/// The response by which the client recognizes Tron's mainnet.
 fn tron_genesis() -> (&'static str, Value) {
     ("\"num\":0", json!({ "blockID": format!("{}2b6653dc", "0".repeat(56)) }))
 }
@@ -33,6 +38,7 @@ fn tron_error() -> Value {
     json!({ "Error": "class com.alibaba.fastjson.JSONException" })
 }
 
+/// The response by which the client recognizes Solana's mainnet.
 fn solana_genesis() -> (&'static str, Value) {
     ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d"))
 }
@@ -96,7 +102,8 @@ async fn every_family_can_skip_a_block_with_unreadable_transactions() {
     }
 }
 
-/// The Lightning gate has no separate headers, and a Solana node can lack a block entirely.
+/// The Lightning gate has no separate headers, and a Solana node can lack a block entirely. The
+/// client then uses the parent hash in the next block.
 #[tokio::test]
 async fn a_block_without_a_header_gets_its_hash_from_the_next() {
     let last = json!({ "height": 6, "hash": "06".repeat(32) });
@@ -120,12 +127,13 @@ async fn a_block_without_a_header_gets_its_hash_from_the_next() {
         ]
     };
     assert_skippable(Network::SOLANA, solana(5)).await;
-    // The node lacks block 6 too, so the parent hash of block 7 says nothing about block 5.
+    // The node lacks block 6 too, so block 7's parent hash is not the hash of block 5.
     let node = connect(Network::SOLANA, serve(solana(6)).await).unwrap();
     assert!(node.resolve_block_hash(5).await.is_err());
 }
 
-/// A node that fails on `visible: true`, as java-tron does for some mainnet blocks. Block 5 has this transfer.
+/// Stubs a Tron node whose block 5 contains `transfer`. It fails on requests with `visible: true`,
+/// as java-tron does for some mainnet blocks.
 fn tron_transfer(transfer: &Value) -> Responses {
     let contract = json!({ "type": "TransferContract", "parameter": { "value": transfer } });
     let mut block = tron_header();
@@ -153,6 +161,7 @@ async fn a_tron_deposit_is_read_from_hex_or_fails_its_block() {
         Some(["TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t".parse().unwrap()].into())
     );
 
+    // An unparsable transfer fails the whole block, because skipping it could lose a deposit.
     for field in ["to_address", "amount"] {
         let mut unreadable = transfer.clone();
         unreadable[field] = json!("?");

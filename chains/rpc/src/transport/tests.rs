@@ -1,5 +1,5 @@
-//! Tests the transport with a server that gives invalid responses. Tests with real nodes are in
-//! `tests/`.
+//! Tests the JSON-RPC transport's retries, limits and error classification against a stub server
+//! that returns raw HTTP. Tests with real nodes are in `tests/`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,10 +12,12 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{BODY_LIMIT, RpcStyle, Transport};
 use crate::{Credentials, Endpoint, NodeError};
 
-/// Responds to every request with the same bytes, each on its own connection. Never responds if `response`
-/// is `None`.
+/// Starts a server that answers every request with the same bytes and closes the connection, or
+/// hangs if `response` is `None`. Returns a transport connected to it, and a counter of the
+/// requests received.
 async fn serve(response: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize>) {
     let response = response.into();
+    // In milliseconds. Only the test that expects a timeout gets a short one.
     let limit = if response.is_some() { 60_000 } else { 300 };
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -40,23 +42,26 @@ async fn serve(response: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsi
 
 async fn read_request(stream: &mut TcpStream) {
     let mut request = Vec::new();
-    // Every request of these tests ends with this brace.
+    // Every request in these tests ends with the closing brace of its JSON body.
     while !request.ends_with(b"}") {
         stream.read_buf(&mut request).await.unwrap();
     }
 }
 
+/// Formats a raw HTTP response.
 fn http(status: &str, body: &str) -> String {
     let length = body.len();
     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}")
 }
 
+/// Whether the transport may retry a request.
 #[derive(Clone, Copy)]
 enum Repeat {
     Idempotent,
     Never,
 }
 
+/// Sends a dummy request with the given retry policy.
 async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> {
     match repeat {
         Repeat::Idempotent => transport.request("method", json!([])).await,

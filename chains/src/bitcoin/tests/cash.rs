@@ -1,5 +1,5 @@
-//! Compares Bitcoin Cash addresses, hashes and transactions with those of other software. The
-//! sources are in `tests/vectors/SOURCES.md`.
+//! Tests Bitcoin Cash addresses against the `CashAddr` specification, and sighashes and
+//! transactions against libauth. `tests/vectors/SOURCES.md` documents the sources of the vectors.
 
 use super::*;
 use crate::{
@@ -19,6 +19,7 @@ use serde::Deserialize;
 
 const NETWORK: Network = Network::BITCOIN_CASH;
 
+/// Decodes hex into a fixed-size array.
 fn hash<const N: usize>(digits: &str) -> [u8; N] {
     hex::decode(digits).unwrap().try_into().unwrap()
 }
@@ -80,7 +81,7 @@ fn each_kind_of_invalid_address_has_its_own_error() {
     for (text, reason) in [
         (right.replace("kg2", "kg3").as_str(), AddressError::Checksum),
         (right.replace("kg2", "Kg2").as_str(), AddressError::MixedCase),
-        // An address for CashTokens, and hashes of 19 and 24 bytes.
+        // A token-aware (CashTokens) address, then hashes of 19 and 24 bytes.
         (
             "bitcoincash:zr6m7j9njldwwzlg9v7v53unlr4jkmx6eycnjehshe",
             AddressError::ForTokens { right: right.parse().unwrap() },
@@ -109,6 +110,8 @@ fn a_segwit_destination_has_no_address() {
     }
 }
 
+/// The vector file has a transaction and the outputs that it spends. The unlocking script of input
+/// 1 pushes the expected sighash preimage, one more item, and the covered script.
 #[test]
 fn signed_hashes_match_those_of_libauth() {
     let lines = include_str!("../../../tests/vectors/bitcoin-cash-signing.txt").lines();
@@ -128,13 +131,15 @@ fn signed_hashes_match_those_of_libauth() {
     assert_eq!(message, Some(expected));
 }
 
+/// The contents of `bitcoin-cash.json`.
 #[derive(Deserialize)]
 struct Vectors {
     payments: Vec<PaymentVector>,
-    /// The first payment with signatures of another kind than ours.
+    /// The first payment, signed with kinds of signatures that we don't produce.
     others: Vec<Other>,
 }
 
+/// A payment, with the sighashes, signatures and signed transaction that libauth produced for it.
 #[derive(Deserialize)]
 struct PaymentVector {
     /// `key` or `script`, as in `SpendCondition`.
@@ -157,6 +162,7 @@ struct CoinVector {
     amount: u64,
 }
 
+/// A signed transaction that must be refused, and a description of it.
 #[derive(Deserialize)]
 struct Other {
     what: String,
@@ -183,8 +189,8 @@ impl PaymentVector {
     }
 }
 
-/// libauth's virtual machine accepted all of these transactions. The script beside the vectors
-/// shows it.
+/// libauth's virtual machine accepted all of these transactions, as the script next to the vector
+/// file verifies.
 #[test]
 fn payments_match_those_of_libauth() {
     let vectors = include_str!("../../../tests/vectors/bitcoin-cash.json");
@@ -223,7 +229,8 @@ fn a_signature_of_another_key_or_message_is_refused() {
     signatures.swap(0, 1);
     let refusal = AssembleError::BadSignature { input: 0 };
     assert_eq!(unsigned.assemble(&signatures), Err(refusal));
-    // The decoded transaction has neither an id nor change for a child.
+    // Without segwit, the txid depends on the signatures. So the decoded transaction has no ID yet,
+    // and no change that a CPFP child could spend.
     let decoded = wallet.read(&unsigned);
     assert!(decoded.id.is_none() && decoded.change.is_empty() && decoded.payments.len() == 1);
 }
@@ -237,7 +244,7 @@ fn any_destination() -> impl Strategy<Value = Destination> {
 }
 
 proptest! {
-    /// One wrong character never makes another valid address.
+    /// Addresses round-trip, and a single wrong character never produces another valid address.
     #[test]
     fn every_address_parses_unless_it_has_a_typing_error(
         to in any_destination(),
@@ -256,7 +263,8 @@ proptest! {
         prop_assert!(Destination::parse(chain, &text).is_err(), "{text}");
     }
 
-    /// Selects, builds and signs. Nodes would relay the fee.
+    /// Selects UTXOs, builds and signs. The result matches the intent and pays at least the
+    /// requested fee rate.
     #[test]
     fn built_transactions_do_what_the_intent_says(
         to in any_destination(),
@@ -276,7 +284,7 @@ proptest! {
         let signed = unsigned.assemble(&wallet.sign(&unsigned)).unwrap();
         let view = decode_signed(wallet.chain, signed.raw.as_slice()).unwrap();
         prop_assert_eq!(view.id, signed.id);
-        // A signature can be a byte shorter than estimated.
+        // A DER signature can be shorter than estimated.
         let size = u64::try_from(signed.raw.0.len()).unwrap();
         let reckoned = unsigned.weight().unwrap().0.div_ceil(4);
         prop_assert!(size <= reckoned && reckoned <= size + 1 + 4 * plan.inputs.len() as u64);

@@ -1,4 +1,5 @@
-//! Compares signed messages with the vectors of BIP 322, and shows that they are no transactions.
+//! Tests BIP 322 message signatures against the published vectors, and checks that a signed message
+//! can't pass as a payment.
 
 use super::{deposit, public_key};
 use crate::{
@@ -19,6 +20,7 @@ fn published() -> Value {
     serde_json::from_str(include_str!("../../../tests/vectors/bip322.json")).unwrap()
 }
 
+/// Whether `signature` is valid for the vector's address and message.
 fn is_signed(vector: &Value, signature: &Value) -> bool {
     let [address_text, text] = ["address", "message"].map(|name| vector[name].as_str().unwrap());
     let address = parse_address(Network::BITCOIN, address_text).unwrap();
@@ -55,7 +57,8 @@ fn bip_322_transactions_have_the_published_ids() {
     }
 }
 
-/// Signers refuse its version, even if a server calls it a payment of the wallet.
+/// BIP 322's virtual transaction has version 0, so signers refuse it even if a compromised server
+/// presents it as a payment.
 #[test]
 fn what_a_key_signs_for_a_text_is_no_payment() {
     let chain = Chain::for_network(Network::BITCOIN).unwrap();
@@ -68,14 +71,16 @@ fn what_a_key_signs_for_a_text_is_no_payment() {
     assert_eq!(refused, Err(DecodeError::Version { actual: 0 }));
 }
 
-/// Opcodes of scripts that wallets write: constants, branches, hashes, time locks and signatures.
+/// Opcodes that wallet scripts commonly use: constants, branches, hashes, time locks and signature
+/// checks.
 const OPCODES: &[u8] = &[
     0x00, 0x51, 0x52, 0x63, 0x64, 0x67, 0x68, 0x69, 0x73, 0x76, 0x82, 0x87, 0x88, 0x92, 0x93, 0x9b,
     0xa8, 0xac, 0xae, 0xb2,
 ];
 
 proptest! {
-    /// Whoever sends a signature chooses the script in it.
+    /// The submitter of a signature controls the witness script in it, so no script may cause a
+    /// panic.
     #[test]
     fn no_script_in_a_signature_stops_its_reader(
         items in vec(vec(any::<u8>(), 0..3), 0..4),
@@ -85,7 +90,8 @@ proptest! {
         let address = Destination::P2wsh(Digest::sha256(&script).0).address(chain).unwrap();
         let items: Vec<_> = items.into_iter().chain([script]).collect();
         let signature = encode_witness(&Witness::from_slice(&items));
-        // It may even be valid, because some scripts need no key.
+        // Only the absence of a panic matters. Some scripts need no key, so the signature may be
+        // valid.
         let _ = Bitcoin.check_message(chain.network, &address, "text", &signature);
     }
 }

@@ -1,4 +1,7 @@
-//! A wallet with public test keys, which all tests of Bitcoin's family use.
+//! Shared fixtures for the tests of the Bitcoin family (Bitcoin, Litecoin and Bitcoin Cash).
+//!
+//! [`TestWallet`] is a single-signature wallet with deterministic keys. An [`Intent`] describes the
+//! payment that was approved, from which a transaction is built. Amounts are in satoshis.
 
 mod cash;
 mod message;
@@ -26,7 +29,7 @@ use strongroom_domain::{
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
 
-/// A wallet with a key for each path.
+/// A wallet with eight deposit addresses and one change address, each with its own key.
 pub(crate) struct TestWallet {
     pub(crate) chain: &'static Chain,
     owned: BTreeMap<Address, AddressPath>,
@@ -42,11 +45,12 @@ impl TestWallet {
         Self { chain, owned }
     }
 
+    /// Returns the path of `address` if it belongs to the wallet.
     pub(crate) fn owns(&self, address: &Address) -> Option<AddressPath> {
         self.owned.get(address).copied()
     }
 
-    /// Signs with the key of each input.
+    /// Signs each input: with ECDSA on Bitcoin Cash, and as a Taproot key-path spend elsewhere.
     pub(crate) fn sign(&self, unsigned: &UnsignedTx) -> Vec<[u8; 64]> {
         let secp = &*SIGNING;
         let paths = unsigned.paths(&|a| self.owns(a)).unwrap();
@@ -71,7 +75,7 @@ impl TestWallet {
         intent(self.chain.network, to.address(self.chain).unwrap(), amount.into(), max_fee.into())
     }
 
-    /// Spends 100 000, pays 60 000, and has change.
+    /// Builds a payment of 60,000 satoshis from one UTXO of 100,000, with change.
     pub(crate) fn example(&self) -> UnsignedTx {
         let to = Destination::P2wpkh([9; 20]);
         let utxos = [utxo(1, 100_000)];
@@ -80,12 +84,14 @@ impl TestWallet {
         self.build(to, 60_000, &plan)
     }
 
+    /// Builds the transaction for a coin selection, with no limit on the fee.
     pub(crate) fn build(&self, to: Destination, amount: u64, plan: &CoinSelection) -> UnsignedTx {
         let intent = self.intent(to, amount, u64::MAX);
         build(self.chain, &intent, plan, CHANGE, |path| Some(public_key(path))).unwrap()
     }
 }
 
+/// Returns an intent to pay the network's native asset, with fixed IDs.
 pub(crate) fn intent(
     network: Network,
     destination: Address,
@@ -110,6 +116,8 @@ pub(crate) fn intent(
     }
 }
 
+/// Returns a coin selection request at 2 sat/vB, with no effective limit on the fee or the number
+/// of inputs.
 pub(crate) fn request<'a>(
     chain: &'static Chain,
     destination: Destination,
@@ -130,12 +138,12 @@ pub(crate) fn request<'a>(
     }
 }
 
-/// The payment that an intent asks for.
+/// Returns the payment that a transaction for `intent` must decode to.
 pub(crate) fn wanted(intent: &Intent) -> Payment {
     Payment { asset: intent.asset, to: intent.destination.clone(), amount: intent.amount }
 }
 
-/// Whether only one of the two can confirm, because they share an input.
+/// Whether the transactions share an input, so that only one of them can confirm.
 pub(crate) fn exclude(first: &UnsignedTx, other: &UnsignedTx) -> bool {
     first.spends().any(|utxo| other.spends().any(|spent| spent == utxo))
 }
@@ -148,7 +156,8 @@ pub(crate) const fn deposit(index: u32) -> AddressPath {
     AddressPath { branch: Branch::Deposit, index }
 }
 
-/// A UTXO on one of the wallet's first deposit addresses.
+/// Returns a UTXO whose outpoint is unique to `number`, at one of the wallet's eight deposit
+/// addresses.
 pub(crate) fn utxo(number: u32, units: u64) -> Utxo {
     let path = deposit(number % 8);
     let outpoint = OutPoint {
@@ -158,6 +167,7 @@ pub(crate) fn utxo(number: u32, units: u64) -> Utxo {
     Utxo::new(outpoint, sats(units), path)
 }
 
+/// Derives a test key by hashing the path. This is not BIP 32.
 fn keypair(path: AddressPath) -> Keypair {
     let secret = Digest::sha256(format!("a public secret: {path}").as_bytes());
     let secret = SecretKey::from_slice(&secret.0).unwrap();

@@ -1,4 +1,5 @@
-//! Property tests of selection, building, addresses and decoding.
+//! Property tests of coin selection, transaction building, addresses and decoding on the segwit
+//! chains. `cash.rs` covers Bitcoin Cash.
 
 use super::*;
 use crate::bitcoin::{SelectionError, WeightUnits, decode_signed, fee, weight};
@@ -30,7 +31,7 @@ fn any_utxos() -> impl Strategy<Value = Vec<Utxo>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Selects, builds, signs, and decodes the result of every step.
+    /// Selects UTXOs, builds and signs, and checks the result of each step against the intent.
     #[test]
     fn built_transactions_do_what_the_intent_says(
         chain in any_chain(),
@@ -109,7 +110,7 @@ proptest! {
         prop_assert!(plan.inputs.iter().all(|utxo| utxos.contains(utxo)));
         let mut scripts = vec![to.script().len()];
         if let Some(change) = plan.change {
-            scripts.push(34);
+            scripts.push(34); // The length of a P2TR script.
             prop_assert!(change >= sats(chain.dust_rate.0 * 110 / 1_000));
         }
         let size = weight(plan.inputs.len(), &scripts).unwrap();
@@ -123,8 +124,8 @@ proptest! {
         prop_assert_eq!(Destination::from_script(&to.script()), Some(to));
     }
 
-    /// One wrong character never makes another valid address (BIP 173; base58check with a
-    /// probability of 2^-32).
+    /// A single wrong character never produces another valid address. BIP 173 guarantees this, and
+    /// base58check misses an error with a probability of 2^-32.
     #[test]
     fn an_address_with_a_typing_error_is_refused(
         chain in any_chain(),
@@ -168,7 +169,8 @@ proptest! {
     }
 }
 
-/// Signers notice every change of the bytes.
+/// The sighash commits to every bit of an accepted PSBT, so a signature for a tampered copy is
+/// invalid for the original.
 #[test]
 fn every_changed_bit_is_refused_or_changes_the_signed_hash() {
     let wallet = TestWallet::on(Network::LITECOIN_REGTEST);

@@ -1,4 +1,8 @@
-//! Refusals of unsigned transactions, one test for each reason.
+//! Tests each reason for which a single-signature transaction is refused when it is decoded,
+//! assembled or built.
+//!
+//! Signers don't trust the PSBT that the server sends, so most tests tamper with a valid one and
+//! assert on the exact error.
 
 use super::*;
 use crate::bitcoin::{AssembleError, BuildError, DecodeError as E, decode_signed};
@@ -11,7 +15,7 @@ fn wallet() -> TestWallet {
     TestWallet::on(Network::LITECOIN_REGTEST)
 }
 
-/// Reads a changed example as a signer would.
+/// Applies `change` to the example PSBT, then parses and decodes it as a signer would.
 fn read(change: impl FnOnce(&mut Psbt)) -> Result<DecodedTx, E> {
     let wallet = wallet();
     let mut psbt = wallet.example().psbt;
@@ -24,6 +28,7 @@ fn paid(units: u64, destination: Destination) -> TxOut {
     TxOut { value: Sats::from_sat(units), script_pubkey: destination.script() }
 }
 
+/// Returns a raw PSBT key of type `kind`.
 fn field(kind: u8) -> raw::Key {
     raw::Key { type_value: kind, key: vec![1] }
 }
@@ -84,14 +89,16 @@ fn a_second_encoding_and_extra_bytes_are_refused() {
     assert_eq!(UnsignedTx::parse(wallet.chain, &bytes), Ok(wallet.example()));
     let tail = [bytes.as_slice(), &[0]].concat();
     assert_eq!(UnsignedTx::parse(wallet.chain, &tail), Err(E::NotCanonical));
-    // A PSBT may contain the version field even if it has the default value.
+    // BIP 174 allows an explicit version field with the default value. Insert one after the
+    // unsigned transaction, which follows the magic (5 bytes), key length, key type and value
+    // length.
     let global = 5 + 1 + 1 + 1 + wallet.example().psbt.unsigned_tx.base_size();
     let (head, rest) = bytes.split_at(global);
     let version = [1, 0xfb, 4, 0, 0, 0, 0];
     let longer = [head, &version, rest].concat();
     assert!(
         Psbt::deserialize(&longer).is_ok(),
-        "the library takes it: the test would prove nothing"
+        "the library must accept this encoding, or the test proves nothing"
     );
     assert_eq!(UnsignedTx::parse(wallet.chain, &longer), Err(E::NotCanonical));
     let long = vec![0; 1_000_001];
@@ -128,8 +135,8 @@ fn a_transaction_without_inputs_or_with_duplicates_is_refused() {
     assert_eq!(read(twice), Err(E::SameUtxoTwice { utxo: utxo(1, 0).outpoint }));
 }
 
-/// Adds an output, whose amount is taken from the payment. The payment is the larger output, so the
-/// last.
+/// Returns a mutation that adds an output, funded from the payment. Outputs are sorted by amount
+/// (BIP 69), so the payment follows the change.
 fn with_output(script_pubkey: ScriptBuf) -> impl FnOnce(&mut Psbt) {
     move |p| {
         p.unsigned_tx.output[1].value -= Sats::from_sat(10_000);
@@ -175,6 +182,7 @@ fn an_output_to_a_deposit_address_of_the_wallet_is_a_payment() {
 
 #[test]
 fn outputs_worth_more_than_the_inputs_are_refused() {
+    // The example's fee is 284, so this exceeds the inputs by one satoshi.
     assert_eq!(read(|p| p.unsigned_tx.output[1].value += Sats::from_sat(285)), Err(E::Money));
     assert_eq!(read(|p| p.unsigned_tx.output[1].value = Sats::MAX), Err(E::Money));
     let most = Sats::from_sat(u64::MAX);

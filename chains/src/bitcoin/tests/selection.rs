@@ -1,5 +1,5 @@
-//! The rules of UTXO selection, one test for each. Amounts are in satoshi. Unless a test says
-//! otherwise, `request` asks for a fee of 2 satoshi per virtual byte, without a max fee.
+//! Tests each rule of coin selection. Amounts are in satoshis. Unless a test overrides them,
+//! `request` uses a fee rate of 2 sat/vB and no max fee.
 
 use super::*;
 use crate::bitcoin::SelectionError;
@@ -13,10 +13,10 @@ const TO: Destination = Destination::P2wpkh([9; 20]);
 #[test]
 fn weights_are_those_of_known_transactions() {
     use crate::bitcoin::{WeightUnits, fee, weight};
-    // One key-path input and one Taproot output: 111 virtual bytes, or 154 with change.
+    // One key-path input and one Taproot output: 111 vbytes, or 154 with change.
     assert_eq!(weight(1, &[34]), Some(WeightUnits(444)));
     assert_eq!(weight(1, &[34, 34]), Some(WeightUnits(616)));
-    // From 253 inputs on, the input count has three bytes.
+    // From 253 inputs on, the input count is a 3-byte varint.
     let step = weight(253, &[34]).unwrap().0 - weight(252, &[34]).unwrap().0;
     assert_eq!(step, 230 + 8);
     for (weight, rate, expected) in [(4, 1_000, 1), (5, 1_000, 2), (561, 1_500, 212)] {
@@ -30,14 +30,14 @@ fn the_largest_utxos_pay_and_the_rest_returns_as_change() {
     let utxos = [utxo(1, 70_000), utxo(2, 500_000), utxo(3, 90_000)];
     let plan = select(&request(bitcoin(), TO, 300_000, &utxos)).unwrap();
     assert_eq!(plan.inputs, utxos[1..2]);
-    // 142 virtual bytes at 2 satoshi.
+    // 142 vbytes at 2 sat/vB.
     assert_eq!(plan.fee, sats(284));
     assert_eq!(plan.change, Some(sats(199_716)));
 }
 
 #[test]
 fn change_that_would_be_dust_goes_to_the_fee() {
-    // 99 virtual bytes without change, 142 with change. 500 less 284 would be dust.
+    // 99 vbytes without change, 142 with it. The change of 500 - 284 would be dust.
     let utxos = [utxo(1, 100_500)];
     let plan = select(&request(bitcoin(), TO, 100_000, &utxos)).unwrap();
     assert_eq!((plan.change, plan.fee), (None, sats(500)));
@@ -49,7 +49,7 @@ fn a_utxo_is_added_if_dust_change_would_exceed_the_max_fee() {
     let mut wanted = request(bitcoin(), TO, 100_000, &utxos);
     assert_eq!(select(&wanted).map(|plan| plan.fee), Ok(sats(600)));
     wanted.max_fee = sats(500);
-    // 199.25 → 200 virtual bytes.
+    // Two inputs and change: 199.25 vbytes, rounded up to 200.
     assert_eq!(select(&wanted).map(|plan| (plan.inputs.len(), plan.fee)), Ok((2, sats(400))));
     wanted.utxos = &utxos[..1];
     let refused = SelectionError::AboveMaxFee { fee: sats(600), max_fee: sats(500) };
@@ -81,7 +81,7 @@ fn the_error_for_insufficient_funds_contains_the_amounts() {
 
 #[test]
 fn a_utxo_that_costs_more_than_its_amount_is_not_spent() {
-    // At 2 satoshi per virtual byte an input costs 115.
+    // At 2 sat/vB, spending an input costs 115.
     let utxos = [utxo(1, 100_300), utxo(2, 115)];
     let plan = select(&request(bitcoin(), TO, 100_000, &utxos)).unwrap();
     assert_eq!(plan.inputs, utxos[..1]);
@@ -100,8 +100,7 @@ fn a_fee_over_the_max_fee_is_refused() {
     assert!(select(&wanted).is_ok());
 }
 
-/// BIP 69 sorts inputs by transaction id as text, then by number, and outputs by amount, then by
-/// script.
+/// BIP 69 sorts inputs by txid (as displayed) and output index, and outputs by amount and script.
 #[test]
 fn the_order_of_outputs_does_not_reveal_the_change() {
     let wallet = TestWallet::on(Network::BITCOIN);
@@ -139,14 +138,15 @@ fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
         let plan = select(&wanted)?;
         Ok((plan.inputs.len(), plan.change.map(Amount::units), plan.fee))
     };
-    // 142 virtual bytes with change, 99 without, at 2 satoshi.
+    // 142 vbytes with change and 99 without, at 2 sat/vB.
     assert_eq!(paid(40_000, &utxos), Ok((1, Some(60_000), sats(284))));
     assert_eq!(paid(100_000, &utxos), Ok((1, None, sats(198))));
-    // The remaining 200 belong to other clients, so another UTXO makes the change large enough.
+    // The remaining 200 is dust, but belongs to other clients and can't go to the fee. So another
+    // UTXO is added to lift the change above the dust limit.
     assert_eq!(paid(99_800, &utxos), Ok((2, Some(70_200), sats(400))));
     let alone = SelectionError::Insufficient { available: sats(100_000), needed: sats(100_130) };
     assert_eq!(paid(99_800, &utxos[..1]), Err(alone));
-    // Uses all UTXOs, even those that cost more than their amount.
+    // Paying the whole balance spends every UTXO, even those worth less than their fee.
     assert_eq!(paid(170_100, &utxos).map(|(inputs, change, _)| (inputs, change)), Ok((3, None)));
 }
 
@@ -189,7 +189,7 @@ fn an_amount_above_the_total_supply_is_refused() {
 #[test]
 fn more_inputs_than_nodes_relay_are_refused() {
     let utxos: Vec<Utxo> = (0..1_800).map(|n| utxo(n, 1_000)).collect();
-    // The payment needs 1741 UTXOs, but a transaction has room for 1738.
+    // The payment needs 1,741 UTXOs, but a standard transaction has room for 1,738.
     let inputs = select(&request(bitcoin(), TO, 1_540_000, &utxos)).map(|plan| plan.inputs.len());
     assert_eq!(inputs, Err(SelectionError::TooLarge));
 }

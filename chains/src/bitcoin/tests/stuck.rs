@@ -1,5 +1,5 @@
-//! Replacements, cancellations and CPFP children. The expected fees are computed by hand from BIP
-//! 125 and BIP 141.
+//! Tests the recovery of stuck transactions: RBF fee bumps, cancellations and CPFP. The expected
+//! fees are computed by hand from BIP 125 and BIP 141.
 
 use super::*;
 use crate::bitcoin::{FeeBump, FeeBumpError, cancel, cpfp, fee, replace};
@@ -8,10 +8,13 @@ fn wallet() -> TestWallet {
     TestWallet::on(Network::BITCOIN)
 }
 
+/// `rate` is in satoshis per 1,000 vbytes, and `replaced` is the fee of the transaction being
+/// replaced.
 fn bump(rate: u64, max_fee: u64, replaced: u64) -> FeeBump {
     FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(sats(replaced)) }
 }
 
+/// Builds an RBF replacement whose extra fee comes from the change.
 fn replaced(
     wallet: &TestWallet,
     earlier: &UnsignedTx,
@@ -20,10 +23,11 @@ fn replaced(
     replace(earlier, &|a| wallet.owns(a), false, bump)
 }
 
-/// One input and two outputs, one of them P2WPKH: 142 virtual bytes at 2 satoshi.
+/// The fee of [`TestWallet::example`]: one input and two outputs, one of them P2WPKH, make 142
+/// vbytes at 2 sat/vB.
 const EXAMPLE_FEE: u64 = 284;
 
-/// It makes the same payment.
+/// The inputs and the payment stay the same.
 #[test]
 fn a_replacement_takes_its_fee_from_the_change() {
     let wallet = wallet();
@@ -45,7 +49,7 @@ fn a_replacement_takes_its_fee_from_the_change() {
 fn replacements_follow_bip_125_even_if_fee_rates_are_low() {
     let wallet = wallet();
     let earlier = wallet.example();
-    // The replaced fee plus the relay rate for the new transaction: 284 + 142.
+    // BIP 125 requires the replaced fee plus 1 sat/vB for the replacement's own 142 vbytes.
     for replaced_fee in [EXAMPLE_FEE, 700] {
         let later = replaced(&wallet, &earlier, bump(1_000, 5_000, replaced_fee)).unwrap();
         assert_eq!(later.fee(), Ok(sats(replaced_fee + 142)));
@@ -93,7 +97,7 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let owns = |a: &Address| wallet.owns(a);
-    // The first amount leaves change, which stays the same, the second doesn't.
+    // The first amount leaves change, which the bump must not touch. The second leaves none.
     for amount in [60_000, 100_000] {
         let utxos = [utxo(1, 100_000)];
         let mut wanted = request(wallet.chain, to, amount, &utxos);
@@ -115,7 +119,7 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
         let change = |decoded: &DecodedTx| decoded.change.values().copied().collect::<Vec<_>>();
         assert_eq!(change(&before), change(&after));
         assert_eq!(before.takes, after.takes);
-        // The fee never takes the whole payment.
+        // The fee may never consume the whole payment.
         let whole_payment = replace(&earlier, &owns, true, bump(1_000_000_000, 10_000_000, fee));
         assert!(matches!(whole_payment, Err(FeeBumpError::NoChange { .. })));
     }
@@ -129,7 +133,8 @@ fn a_cancellation_returns_all_utxos_to_the_wallet() {
     let payment = wallet.build(Destination::P2wpkh([9; 20]), 140_000, &plan.unwrap());
     let key = |path| Some(public_key(path));
     let cancellation = cancel(wallet.chain, &utxos, CHANGE, key, bump(3_000, 5_000, 400)).unwrap();
-    // Two inputs and one output: 169 virtual bytes. The rate asks for 507, BIP 125 for 400 + 169.
+    // Two inputs and one output make 169 vbytes. The fee rate requires 507, but BIP 125 requires
+    // 400 + 169.
     let decoded = wallet.read(&cancellation);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(569)));
     assert!(exclude(&cancellation, &payment));
@@ -146,8 +151,8 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     let key = |path| Some(public_key(path));
     let offer = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
     let cpfp_transaction = cpfp(&parent, &owns, CHANGE, key, offer).unwrap();
-    // 142 and 111 virtual bytes with weights of 565 and 444: together 253 at 10 satoshi, less the
-    // parent's fee.
+    // Parent and child weigh 565 and 444, together 253 vbytes. The child pays 10 sat/vB for both,
+    // minus the parent's fee.
     let decoded = wallet.read(&cpfp_transaction);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(2_530 - EXAMPLE_FEE)));
     assert_eq!(decoded.takes, wallet.read(&parent).change);
@@ -162,7 +167,7 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
         cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..offer }),
         Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })
     );
-    // Another child of the same parent excludes the first.
+    // A second child of the same parent conflicts with the first, so it must pay a higher fee.
     let replacement =
         cpfp(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..offer });
     let replacement = replacement.unwrap();
@@ -176,7 +181,7 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
 fn a_cancellation_must_return_everything_to_the_change_address() {
     let wallet = wallet();
     let utxos = [utxo(1, 100_000)];
-    // A deposit address would credit the funds to a client.
+    // An output to a deposit address would credit a client, so it decodes as a payment.
     let key = |path| Some(public_key(path));
     let offer = bump(2_000, 5_000, 0);
     let cancellation = cancel(wallet.chain, &utxos, deposit(3), key, offer).unwrap();
@@ -195,8 +200,8 @@ fn a_built_transaction_has_the_planned_weight() {
 }
 
 proptest::proptest! {
-    /// Every replacement makes the same payment, excludes the earlier attempt, and costs more than
-    /// it, but not more than the max fee.
+    /// A replacement makes the same payment from the same inputs, at a higher fee within the max
+    /// fee. A CPFP child and a cancellation make no payment, and also stay within the max fee.
     #[test]
     fn a_replacement_makes_the_same_payment_within_the_max_fee(
         utxos in 60_500u64..200_000, rate in 1_000u64..60_000, max_fee in 0u64..20_000,

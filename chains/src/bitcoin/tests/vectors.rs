@@ -1,4 +1,5 @@
-//! Compares results with published vectors. Their sources are in `tests/vectors/SOURCES.md`.
+//! Checks signatures, addresses, dust limits and sighashes against the BIPs, Bitcoin Core and
+//! Litecoin Core. `tests/vectors/SOURCES.md` documents the sources of the vectors.
 
 use super::*;
 use crate::{AddressError, parse_address};
@@ -9,7 +10,7 @@ use bitcoin::{
     secp256k1::schnorr::Signature,
 };
 
-/// Converts to a compressed key with an even y, as BIP 340 defines it.
+/// Converts an x-only key in hex to the compressed key with an even y, as BIP 340 defines it.
 fn compressed(x_only: &str) -> [u8; 33] {
     hex::decode(format!("02{x_only}")).unwrap().try_into().unwrap()
 }
@@ -67,8 +68,8 @@ fn bip_86_and_bip_341_addresses_are_as_published() {
     }
 }
 
-/// Some addresses that BIP 350 calls valid are refused: those of other networks, and those of
-/// segwit versions without rules.
+/// Some addresses that are valid under BIP 350 are deliberately refused: those of other networks,
+/// and those whose witness version has no spending rules yet.
 #[test]
 fn bip_350_addresses_are_accepted_and_refused_as_published() {
     let ours = [
@@ -187,8 +188,8 @@ fn the_signing_payload_is_the_message_of_bip_341() {
     }
 }
 
-/// BIP 341's "Common signature message" for the key path with the default sighash, written from the
-/// BIP's text and without the library.
+/// Computes BIP 341's key-path sighash for the default sighash type. It is written from the BIP's
+/// "Common signature message" section, independently of the library's implementation.
 fn by_the_text(transaction: &Transaction, spent: &[TxOut], input: u32) -> [u8; 32] {
     let tag = sha256::Hash::hash(b"TapSighash").to_byte_array();
     let hash = |parts: Vec<Vec<u8>>| sha256::Hash::hash(&parts.concat()).to_byte_array();

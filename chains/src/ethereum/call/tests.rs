@@ -1,4 +1,9 @@
-//! Compares call data with that of ethers and alloy, and tries transactions that aren't the approved call.
+//! Tests contract calls: their call data must match ethers and alloy, and signers must refuse any
+//! transaction other than the approved call.
+//!
+//! The policy describes a function as a template such as `swap(address {token}, uint256 {amount})`.
+//! Each argument is a literal, or a placeholder that is filled from the approved intent or the
+//! wallet.
 
 use super::*;
 use crate::{
@@ -15,10 +20,11 @@ use strongroom_domain::{AddressPath, Amount, Network};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const WALLET: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+/// The value of the `{whom}` placeholder.
 const WHOM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
 const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 
-/// Returns a wallet with an approved call that pays a token.
+/// Returns an approved call of the template `function` that spends an ERC-20 token.
 fn calling(function: &str) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     withdrawal.intent.asset = withdrawal.admit("usdc", &format!("erc20:{TOKEN}"));
@@ -29,11 +35,13 @@ fn calling(function: &str) -> ApprovedWithdrawal {
     withdrawal
 }
 
+/// Encodes the call data of the template `function`, as called from [`WALLET`].
 fn call_data(function: &str) -> Result<Vec<u8>, TransactionError> {
     let withdrawal = calling(function);
     Ok(write_call(&withdrawal.intent, &WALLET.parse().unwrap(), &withdrawal.tokens)?.data)
 }
 
+/// Builds the transaction that makes exactly the approved call.
 fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
     let own = key_address(&withdrawal.key, NETWORK, AddressPath::OMNIBUS).unwrap();
     let call = write_call(&withdrawal.intent, &own, &withdrawal.tokens).unwrap();
@@ -42,6 +50,7 @@ fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
     Eip1559Fields { input: call.data, value: call.wei, ..empty }
 }
 
+/// Whether the signers' decoder accepts the transaction for this withdrawal.
 fn is_accepted(withdrawal: &ApprovedWithdrawal, fields: &Eip1559Fields) -> bool {
     Ethereum.decode(&withdrawal.wallet_context(), &fields.encode().into()).is_ok()
 }
@@ -83,13 +92,14 @@ fn only_the_bytes_of_the_intent_are_accepted() {
     assert!(!is_accepted(&withdrawal, &honest));
 }
 
+/// These signatures have the same 4-byte selectors as ERC-20's `transfer` and `approve`.
 #[test]
 fn other_names_for_transfer_and_approve_are_refused() {
     for function in [
         "many_msg_babbage(bytes1 0x00)".to_owned(),
         format!("sign_szabo_bytecode(bytes16 0x{}, uint128 1)", "00".repeat(16)),
     ] {
-        assert!(call_data(&function).unwrap_err().0.starts_with("contracts would take"));
+        assert!(call_data(&function).unwrap_err().0.starts_with("selector collision"));
         assert!(Ethereum.check_function(NETWORK, &function.parse().unwrap()).is_err());
     }
 }
@@ -114,7 +124,7 @@ fn the_longest_calls_fit_into_a_transaction() {
     }
 }
 
-/// An argument as a policy writes it, and as alloy has it.
+/// An argument in the policy's template syntax, paired with the same value for alloy.
 type RandomArgument = (String, DynSolValue);
 
 fn tuple_of(arguments: Vec<RandomArgument>) -> RandomArgument {
@@ -155,7 +165,7 @@ proptest! {
     fn call_data_is_that_of_alloy(arguments in vec(random_argument(), 1..4)) {
         let (text, tuple) = tuple_of(arguments);
         prop_assume!(text.len() < 500);
-        // alloy writes a comma after the only part of a tuple, and Solidity doesn't.
+        // alloy writes a trailing comma in a one-element tuple, but Solidity signatures have none.
         let signature = format!("f{}", tuple.sol_type_name().unwrap().replace(",)", ")"));
         let expected = [&alloy_primitives::keccak256(signature)[..4], &tuple.abi_encode_params()].concat();
         prop_assert_eq!(call_data(&format!("f{text}")), Ok(expected));

@@ -1,9 +1,11 @@
-//! Replacements and cancellations with the same account nonce.
+//! Fee bumps and cancellations of stuck Ethereum transactions. Both reuse the account nonce, and
+//! must raise the max fee per gas and the priority fee by at least 10%.
 
 use super::*;
 use crate::ethereum::cancel;
 use strongroom_domain::Address;
 
+/// The wallet's address.
 fn own() -> Address {
     address_of(&public_key()).unwrap()
 }
@@ -23,16 +25,17 @@ fn a_replacement_offers_a_tenth_more_of_both_prices_rounded_up() {
     assert_eq!(gas(u128::MAX, 0).bumped(), None);
 }
 
-/// The limits are the minimum increase and the max fee.
+/// The lower bound is the minimum bump for a replacement. The upper bound is the transfer's
+/// approved max fee.
 #[test]
 fn a_gas_price_follows_the_market_within_its_limits() {
     let max_fee = |per_gas: u128| Amount::new(per_gas * 21_000);
     let replaced = Some(gas(100, 10));
     for (wanted, per_gas, bump) in [
-        // The market's price is lower than the minimum for a replacement.
+        // The market price is below the minimum for a replacement.
         (gas(50, 1), 1_000, Some(gas(110, 11))),
         (gas(300, 20), 1_000, Some(gas(300, 20))),
-        // The market's price is above the max fee.
+        // The market price would exceed the max fee.
         (gas(300, 20), 120, Some(gas(120, 20))),
         (gas(300, 200), 120, Some(gas(120, 120))),
         (gas(300, 20), 109, None),
@@ -44,6 +47,8 @@ fn a_gas_price_follows_the_market_within_its_limits() {
     assert_eq!(Gas::within_max_fee(gas(50, 1), None, max_fee(60)), Ok(gas(50, 1)));
 }
 
+/// A payment to a contract that already uses the whole max fee can still be canceled, because the
+/// cancellation needs less gas.
 #[test]
 fn less_gas_allows_a_higher_price_within_the_same_max_fee() {
     let max_fee = Amount::new(4_200_000);

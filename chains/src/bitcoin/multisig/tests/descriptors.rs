@@ -1,4 +1,5 @@
-//! Compares descriptors with those of miniscript, and refuses invalid ones.
+//! Tests the import, export and validation of multisig output descriptors, with the `miniscript`
+//! crate as the reference implementation.
 
 use super::{SCRIPT_TYPES, ScriptType, TestWallet, extended, fixed};
 use crate::bitcoin::{
@@ -11,6 +12,7 @@ use miniscript::{DefiniteDescriptorKey, DescriptorPublicKey, ForEachKey};
 use std::str::FromStr;
 use strongroom_domain::{AddressPath, Branch, Network};
 
+/// A descriptor as the reference implementation represents it.
 type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
@@ -34,8 +36,9 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
             let reckoned = wallet.descriptor.input_weight().0;
             let definite = both[0].at_derivation_index(0).unwrap();
             let theirs = definite.max_weight_to_satisfy().unwrap().to_wu();
-            // miniscript doesn't count the byte with the number of witness items, and reserves a
-            // sighash byte for each BIP 340 signature, which the default sighash lacks.
+            // miniscript excludes the input's 41 non-witness bytes and the witness item count. It
+            // also reserves a sighash byte for each BIP 340 signature, which the default sighash
+            // omits.
             let room =
                 if script_type == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
             assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{script_type:?}");
@@ -43,6 +46,7 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
     }
 }
 
+/// Returns the multisig script: the only Taproot leaf, or the P2WSH witness script.
 fn leaf(descriptor: &miniscript::Descriptor<DefiniteDescriptorKey>) -> bitcoin::ScriptBuf {
     if let miniscript::Descriptor::Tr(tr) = descriptor {
         return tr.iter_scripts().next().unwrap().1.encode();
@@ -59,7 +63,7 @@ fn a_descriptor_parses_from_its_own_text() {
         for kind in [NetworkKind::Main, NetworkKind::Test] {
             let text = descriptor.export(kind);
             assert_eq!(Descriptor::import(&text).unwrap(), *descriptor);
-            // Other software writes hardened steps differently, so the checksum differs too.
+            // miniscript writes hardened steps as `'` instead of `h`, so the checksum differs too.
             let other = Theirs::from_str(&text).unwrap().to_string();
             assert!(other.contains('\''));
             assert_eq!(Descriptor::import(&other).unwrap(), *descriptor);
@@ -72,7 +76,7 @@ fn a_descriptor_parses_from_its_own_text() {
     }
 }
 
-/// Bitcoin Core lists descriptors in pairs (`listdescriptors`).
+/// Bitcoin Core's `listdescriptors` returns separate descriptors for receiving and for change.
 #[test]
 fn descriptors_for_receiving_and_change_make_one_wallet() {
     for script_type in SCRIPT_TYPES {
@@ -130,9 +134,10 @@ fn unsafe_thresholds_and_duplicate_keys_are_refused() {
         }
         let same = vec![extended(1), extended(2), extended(1)];
         assert_eq!(Descriptor::new(script_type, 2, same), Err(DescriptorError::SameKey));
+        // Without an extended key, the wallet would have only one address.
         let flat = vec![fixed(1), fixed(2), fixed(3)];
         assert_eq!(Descriptor::new(script_type, 2, flat), Err(DescriptorError::OneAddress));
-        // BIP 340 ignores the sign, so the negated key is the same key.
+        // BIP 340 keys are x-only, so a negated key is a duplicate.
         let KeyExpression::Fixed(key) = fixed(1) else { unreachable!() };
         let negated = KeyExpression::Fixed(key.negate(&super::SIGNING));
         let signs = vec![fixed(1), negated, extended(2)];
@@ -196,9 +201,10 @@ fn a_key_must_have_its_origin_and_be_public() {
     ] {
         let error = text.parse::<KeyExpression>().unwrap_err().to_string();
         assert!(error.contains(says), "{text}: {error}");
-        assert!(!error.contains("xprv"), "no error repeats a secret");
+        assert!(!error.contains("xprv"), "errors must not echo a private key");
     }
-    // One in two thousand public keys contains these letters.
+    // About one in 2,000 xpubs contains "prv" by chance, and must not be mistaken for a private
+    // key.
     let mut keys = (2..).map(|number| extended(number).to_string());
     let chance = keys.find(|text| text.contains("prv")).unwrap();
     assert_eq!(chance.parse::<KeyExpression>().unwrap().to_string(), chance);
@@ -211,7 +217,8 @@ fn a_key_must_have_its_origin_and_be_public() {
     }
 }
 
-/// The version bytes are SLIP-132's. The same key in another format has other letters at its beginning.
+/// Hardware wallets export extended keys with SLIP-132 version bytes, which determine the prefix.
+/// Import accepts a key only if its version suits the wallet's network and script type.
 #[test]
 fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
     let right = extended(1).to_string();

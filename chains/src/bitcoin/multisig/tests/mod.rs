@@ -1,4 +1,8 @@
-//! A multisig wallet with public test keys, which all tests of this directory use.
+//! Shared fixtures for the multisig tests: [`TestWallet`], an m-of-n wallet with deterministic keys
+//! that can sign as any cosigner.
+//!
+//! A cosigner's key is either *extended* (an xpub, with a child key per address) or *fixed* (one
+//! public key for all addresses). A cosigner's *place* is the index of its key in the descriptor.
 
 mod descriptors;
 mod outside;
@@ -34,33 +38,36 @@ static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
 const SCRIPT_TYPES: [ScriptType; 2] = [ScriptType::P2wsh, ScriptType::P2tr];
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 7 };
 
-/// A cosigner's secret.
+/// A cosigner's private key: a BIP 32 master key, or a single key without derivation.
 #[derive(Clone)]
 enum CosignerSecret {
     Master(Xpriv),
     Fixed(SecretKey),
 }
 
-/// A wallet with the secrets of all its cosigners.
+/// A funded wallet that holds the private keys of all its cosigners.
 struct TestWallet {
     chain: &'static Chain,
     descriptor: Descriptor,
-    /// In the order of the places.
+    /// In the order of the descriptor's keys.
     secrets: Vec<CosignerSecret>,
     utxos: Vec<Utxo>,
-    /// The transactions that created the UTXOs, by id.
+    /// The serialized transactions that created the UTXOs, by txid.
     previous: BTreeMap<String, Bytes>,
 }
 
+/// The BIP 48 path from each master key to its account key.
 fn origin() -> DerivationPath {
     "48h/2h/0h/2h".parse().unwrap()
 }
 
+/// Returns the master key of test cosigner `number`.
 fn master(number: usize) -> Xpriv {
     Xpriv::new_master(NetworkKind::Main, &Digest::sha256(format!("public {number}").as_bytes()).0)
         .unwrap()
 }
 
+/// Returns the account xpub of [`master`], with its origin.
 fn extended(number: usize) -> KeyExpression {
     let master = master(number);
     let account = master.derive_priv(&SIGNING, &origin()).unwrap();
@@ -72,16 +79,19 @@ fn extended(number: usize) -> KeyExpression {
     }
 }
 
+/// Returns the private key behind [`fixed`].
 fn fixed_secret(number: usize) -> SecretKey {
     SecretKey::from_slice(&Digest::sha256(format!("fixed {number}").as_bytes()).0).unwrap()
 }
 
+/// Returns a plain public key, which is the same for every address.
 fn fixed(number: usize) -> KeyExpression {
     KeyExpression::Fixed(fixed_secret(number).public_key(&SIGNING))
 }
 
 impl TestWallet {
-    /// The first cosigner has a fixed key, like a device that can't derive keys.
+    /// Creates a wallet with three UTXOs of 100,000 satoshis each. One cosigner has a fixed key,
+    /// like a device that can't derive keys.
     fn new(network: Network, script_type: ScriptType, threshold: usize, cosigners: usize) -> Self {
         let pairs = (0..cosigners).map(|number| match number {
             0 => (fixed(0), CosignerSecret::Fixed(fixed_secret(0))),
@@ -104,11 +114,13 @@ impl TestWallet {
         wallet
     }
 
+    /// Adds a UTXO of `value` satoshis at `path`.
     fn fund(&mut self, path: AddressPath, value: u64) {
         self.fund_from(path, value, 0);
     }
 
-    /// The transaction that creates the UTXO has this many additional bytes.
+    /// Like [`Self::fund`], but pads the funding transaction with `extra_bytes` in an unrelated
+    /// output.
     fn fund_from(&mut self, path: AddressPath, value: u64, extra_bytes: usize) {
         let script_pubkey = self.descriptor.scripts(path).unwrap().output;
         let source = TxIn {
@@ -133,6 +145,8 @@ impl TestWallet {
         self.utxos.push(Utxo::new(outpoint, sats(value), path));
     }
 
+    /// Returns the path of `address` if it is one of the first eight deposit addresses or the
+    /// change address.
     fn owns(&self, address: &Address) -> Option<AddressPath> {
         let paths = (0..8).map(|index| AddressPath { branch: Branch::Deposit, index });
         let mut paths = paths.chain([CHANGE]);
@@ -144,7 +158,7 @@ impl TestWallet {
         unsigned.decode(&|address| self.owns(address)).unwrap()
     }
 
-    /// Pays everything except the fee and change of 41 000.
+    /// Builds a payment that spends all UTXOs, with 40,000 satoshis of change and a fee of 1,000.
     fn example(&self) -> UnsignedTx {
         let paid = self.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>() - 41_000;
         let plan = CoinSelection {
@@ -160,6 +174,7 @@ impl TestWallet {
         .unwrap()
     }
 
+    /// Signs every input as the cosigner at index `place`.
     fn sign(&self, unsigned: &UnsignedTx, place: usize) -> PartialSignatures {
         let signatures = unsigned.payloads(place).into_iter().map(|payload| {
             let secret = match &self.secrets[place] {
@@ -187,6 +202,7 @@ impl TestWallet {
     }
 }
 
+/// Returns a fake txid that is unique to `path`.
 fn txid(path: AddressPath) -> bitcoin::Txid {
     hex::encode(Digest::sha256(path.to_string().as_bytes()).0).parse().unwrap()
 }

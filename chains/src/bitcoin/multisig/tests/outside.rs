@@ -1,4 +1,5 @@
-//! Exchanges PSBTs with another library, which knows only the exported descriptor.
+//! Tests PSBT interoperability with external wallet software, represented by the `miniscript`
+//! crate, which knows only the exported descriptor.
 
 use super::{CHANGE, SCRIPT_TYPES, SIGNING, ScriptType, TestWallet, spending::consensus};
 use crate::bitcoin::{
@@ -44,7 +45,8 @@ fn other_software_can_make_and_finalize_the_psbts_that_we_sign() {
     }
 }
 
-/// `combinepsbt` of Bitcoin Core sorts partial signatures by the hashes of their keys.
+/// Bitcoin Core's `combinepsbt` sorts partial signatures by key hash, so their order can differ
+/// from ours.
 #[test]
 fn signatures_may_be_in_any_order() {
     let wallet = TestWallet::new(Network::BITCOIN, ScriptType::P2wsh, 2, 3);
@@ -52,6 +54,8 @@ fn signatures_may_be_in_any_order() {
     let parts = [wallet.sign(&unsigned, 0), wallet.sign(&unsigned, 1)];
     let own_psbt = unsigned.psbt_with(&parts).unwrap();
     let mut other_psbt = own_psbt.as_slice().to_vec();
+    // Swap each input's two signatures in the serialized bytes, because `Psbt` would sort them
+    // again. A record begins with the key length (34) and `PSBT_IN_PARTIAL_SIG` (2).
     for input in &Psbt::deserialize(&other_psbt).unwrap().inputs {
         let pairs = input.partial_sigs.iter().map(|(key, signature)| {
             let key = key.inner.serialize();
@@ -87,7 +91,7 @@ fn a_psbt_may_contain_only_signatures() {
     }
 }
 
-/// The first vector of BIP 370.
+/// The PSBT is the first test vector of BIP 370.
 #[test]
 fn the_error_for_a_psbt_of_version_2_says_what_to_do() {
     let psbt = "cHNidP8BAgQCAAAAAQQBAQEFAQIB+wQCAAAAAAEOIAsK2SFBnByHGXNdctxzn56p4GONH+TB7vD5lECEgV/IAQ8EAAAAAAABAwgACK8vAAAAAAEEFgAUxDD2TEdW2jENvRoIVXLvKZkmJywAAQMIi73rCwAAAAABBBYAFE3Rk6yWSlasG54cyoRU/i9HT4UTAA==";
@@ -98,7 +102,7 @@ fn the_error_for_a_psbt_of_version_2_says_what_to_do() {
     assert!(refused.to_string().contains("save it as version 0"));
 }
 
-/// A PSBT that miniscript makes from the exported descriptor, as BDK does.
+/// Builds a PSBT from the exported descriptor with miniscript, as BDK does.
 fn theirs(wallet: &TestWallet) -> Psbt {
     let text = wallet.descriptor.export(bitcoin::NetworkKind::Main);
     let branches = Theirs::from_str(&text).unwrap().into_single_descriptors().unwrap();

@@ -1,4 +1,5 @@
-//! Property tests of reading PSBTs, descriptors and signatures.
+//! Property tests that feed corrupt PSBTs, descriptors and signatures to the multisig parsers,
+//! which must neither panic nor accept a forgery.
 
 use super::{SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::bitcoin::multisig::{
@@ -8,7 +9,8 @@ use proptest::prelude::*;
 use std::sync::LazyLock;
 use strongroom_domain::{Bytes, Network};
 
-/// An example with the signatures of one cosigner: `part` alone, and `signed` in a PSBT.
+/// An example transaction with one cosigner's signatures, both on their own (`part`) and in a PSBT
+/// (`signed`).
 struct Ready {
     wallet: TestWallet,
     unsigned: UnsignedTx,
@@ -16,6 +18,7 @@ struct Ready {
     signed: Bytes,
 }
 
+/// One fixture per script type, shared by all cases.
 static READY: LazyLock<[Ready; 2]> = LazyLock::new(|| {
     SCRIPT_TYPES.map(|script_type| {
         let wallet = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 3);
@@ -33,8 +36,8 @@ fn ready(taproot: bool) -> &'static Ready {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(120))]
 
-    /// A PSBT with a changed, removed or duplicated byte is refused, or contains the same
-    /// signatures.
+    /// After a byte is overwritten or inserted, or the PSBT is truncated, it is either refused or
+    /// yields the same signatures.
     #[test]
     fn a_corrupt_psbt_changes_nothing(
         taproot: bool, at: prop::sample::Index, how in 0..3, byte: u8,
@@ -86,13 +89,14 @@ proptest! {
         let mut part = ready.part.clone();
         part.signatures[0][at] ^= flip;
         prop_assert!(ready.unsigned.check_partial(&part).is_err());
+        // A valid signature that is attributed to another cosigner.
         let mut place = ready.part.clone();
         place.place = 1;
         prop_assert!(ready.unsigned.check_partial(&place).is_err());
     }
 }
 
-/// Each ECDSA signature has a second form with high s, which nodes don't relay.
+/// Every ECDSA signature has a malleated form with high `s`, which nodes don't relay.
 #[test]
 fn high_s_is_refused() {
     let ready = ready(false);

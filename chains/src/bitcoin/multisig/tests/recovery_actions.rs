@@ -1,5 +1,5 @@
-//! Replacements and cancellations of a multisig wallet's payments. They spend the same UTXOs, so
-//! that only one of them can confirm.
+//! Tests RBF fee bumps and cancellations of a multisig wallet's payments. Both spend the original
+//! payment's UTXOs, so at most one of the transactions can confirm.
 
 use super::{CHANGE, SCRIPT_TYPES, ScriptType, TestWallet, spending::consensus};
 use crate::{
@@ -12,12 +12,14 @@ use crate::{
 };
 use strongroom_domain::{Intent, Network};
 
+/// `rate` is in satoshis per 1,000 vbytes, and `replaced` is the fee of the transaction being
+/// replaced.
 fn bump(rate: u64, max_fee: u64, replaced: Option<u64>) -> FeeBump {
     FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: replaced.map(sats) }
 }
 
-/// Checks that two cosigners can sign the transaction, that the chain takes it, and that nodes relay
-/// its fee.
+/// Asserts that the cosigners can sign the transaction, that the result is consensus-valid, and
+/// that its fee meets the minimum relay rate of 1 sat/vB.
 fn check_signing(wallet: &TestWallet, unsigned: &UnsignedTx) {
     assert_eq!(UnsignedTx::parse(wallet.chain, unsigned.to_bytes().as_slice()).unwrap(), *unsigned);
     let parts = wallet.sign_all(unsigned);
@@ -25,15 +27,15 @@ fn check_signing(wallet: &TestWallet, unsigned: &UnsignedTx) {
     assert!(consensus(unsigned, &signed.raw));
     let shown = crate::bitcoin::Bitcoin.signatures(&signed.raw).unwrap();
     let each = unsigned.spends().count() * 2;
-    assert_eq!(shown.len(), each, "an auditor sees every signature of both");
+    assert_eq!(shown.len(), each, "both signatures of every input are extracted");
     assert!(
         shown.iter().all(|signature| parts.iter().any(|part| part.signatures.contains(signature)))
     );
     let weight = u128::from(unsigned.weight().unwrap().0.div_ceil(4));
-    assert!(unsigned.fee().unwrap().units() >= weight, "nodes relay it");
+    assert!(unsigned.fee().unwrap().units() >= weight, "the fee is below the minimum relay fee");
 }
 
-/// Checks that only one of the two can confirm, because they share a UTXO.
+/// Asserts that the transactions share an input, so that only one of them can confirm.
 fn check_exclusion(first: &UnsignedTx, other: &UnsignedTx) {
     assert!(first.spends().any(|utxo| other.spends().any(|spent| spent == utxo)));
 }
@@ -52,7 +54,7 @@ fn a_replacement_takes_more_from_the_change_and_nothing_else() {
         assert!(after.cost > before.cost && after.cost <= sats(20_000));
         check_signing(&wallet, &dearer);
         check_exclusion(&earlier, &dearer);
-        // All of the change, where less would be dust.
+        // The whole change goes to the fee if the remainder would be dust.
         let spends_change = replace(bump(1_000_000, 41_000, Some(1_000))).unwrap();
         assert_eq!(spends_change.fee().unwrap(), sats(41_000));
         check_signing(&wallet, &spends_change);
@@ -73,6 +75,7 @@ fn a_cancellation_brings_everything_back() {
     }
 }
 
+/// With `subtract_fee`, the payee bears the fee of both the payment and its replacement.
 #[test]
 fn everything_can_be_paid_less_the_fee_and_shows_its_utxos() {
     for script_type in SCRIPT_TYPES {
@@ -100,6 +103,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_utxos() {
             check_signing(&wallet, unsigned);
         }
         check_exclusion(&first, &replacement);
+        // Only P2WSH needs the previous transactions to prove the input amounts.
         assert_eq!(build_with_proofs(false).is_err(), script_type == ScriptType::P2wsh);
     }
 }

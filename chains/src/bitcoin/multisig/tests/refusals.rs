@@ -1,4 +1,9 @@
-//! Refusals of PSBTs from outside. Each test changes one thing.
+//! Tests the validation of untrusted PSBTs. Each test starts from a valid PSBT and tampers with one
+//! thing at a time.
+//!
+//! There are three parsers: `PartlySigned::read` imports a PSBT given only the descriptor,
+//! `UnsignedTx::partials` extracts signatures for a known transaction, and `UnsignedTx::parse`
+//! accepts only the canonical form that is stored in the event log.
 
 use super::{SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::bitcoin::multisig::{CombineError, OutputKind, PartlySigned, ReadError, UnsignedTx};
@@ -11,7 +16,8 @@ use bitcoin::{
 };
 use strongroom_domain::Network;
 
-/// An example whose PSBT has the signatures of one cosigner. Each test changes the PSBT.
+/// A 2-of-3 example transaction, and its PSBT with one cosigner's signatures for the test to
+/// modify.
 struct Case {
     wallet: TestWallet,
     unsigned: UnsignedTx,
@@ -27,16 +33,18 @@ fn case(script_type: ScriptType) -> Case {
 }
 
 impl Case {
+    /// Imports the PSBT given only the wallet's descriptor.
     fn offered(&self) -> Result<PartlySigned, ReadError> {
         PartlySigned::read(self.wallet.chain, &self.wallet.descriptor, &self.psbt.serialize())
     }
 
+    /// Asserts that importing the PSBT fails with an error that contains `expected_text`.
     fn refused(&self, says: &str) {
         let error = self.offered().unwrap_err().to_string();
         assert!(error.contains(says), "{error}");
     }
 
-    /// Checks that both ways of reading refuse the PSBT.
+    /// Asserts that both importing the PSBT and extracting its signatures fail.
     fn refused_always(&self, says: &str) {
         self.refused(says);
         let error = self.unsigned.partials(&self.psbt.serialize()).unwrap_err().to_string();
@@ -52,7 +60,7 @@ fn the_signatures_of_an_unchanged_psbt_are_accepted() {
         assert_eq!(partials, [case.wallet.sign(&case.unsigned, 1)]);
         let parts = [partials, vec![case.wallet.sign(&case.unsigned, 2)]].concat();
         assert!(case.unsigned.combine(&parts).is_ok());
-        // The next cosigner gets the earlier signatures.
+        // The PSBT for the next cosigner carries the earlier signatures.
         let both = case.unsigned.psbt_with(&parts).unwrap();
         assert_eq!(case.unsigned.partials(both.as_slice()).unwrap(), parts);
         let none = case.unsigned.partials(case.unsigned.to_bytes().as_slice());
@@ -98,6 +106,8 @@ fn another_transaction_is_refused_despite_valid_signatures() {
     }
 }
 
+/// A segwit v0 signature commits only to the amount of its own input, so P2WSH inputs need the full
+/// previous transaction.
 #[test]
 fn an_unproven_amount_is_refused() {
     let mut case = case(ScriptType::P2wsh);
@@ -136,14 +146,14 @@ fn signatures_must_cover_the_whole_transaction() {
 #[test]
 fn an_invalid_signature_is_refused_in_every_field() {
     for script_type in SCRIPT_TYPES {
-        // The signature of another input.
+        // A signature copied from another input.
         let mut case = case(script_type);
         let first = case.psbt.inputs[0].clone();
         let second = &mut case.psbt.inputs[1];
         second.partial_sigs = first.partial_sigs;
         second.tap_script_sigs = first.tap_script_sigs;
         case.refused_always("no cosigner made");
-        // The signature of a key that is not a cosigner's.
+        // A signature attributed to a key that is not a cosigner's.
         let mut case = self::case(script_type);
         let input = &mut case.psbt.inputs[0];
         let stranger = super::fixed_secret(99).public_key(&super::SIGNING);
@@ -154,7 +164,7 @@ fn an_invalid_signature_is_refused_in_every_field() {
             input.tap_script_sigs.insert((stranger.x_only_public_key().0, leaf), signature);
         }
         case.refused_always("no cosigner made");
-        // An invalid signature in a witness.
+        // An invalid signature in a finalized witness.
         let mut case = self::case(script_type);
         case.psbt.inputs[0].final_script_witness = Some(Witness::from_slice(&[[1]; 3]));
         case.refused_always("no cosigner made");
@@ -186,7 +196,8 @@ fn a_script_that_differs_from_the_descriptor_is_refused() {
 
 #[test]
 fn only_outputs_that_derive_from_the_descriptor_are_change() {
-    // One PSBT marks the payment as change, the other doesn't mark the change.
+    // The first forgery marks the payment as change. The second removes the key paths from the real
+    // change.
     let lies: [fn(&mut [psbt::Output]); 2] =
         [|outputs| outputs.swap(0, 1), |outputs| outputs.fill(psbt::Output::default())];
     for (script_type, lie) in
@@ -194,7 +205,7 @@ fn only_outputs_that_derive_from_the_descriptor_are_change() {
     {
         let mut case = case(script_type);
         lie(&mut case.psbt.outputs);
-        // Unmarked change counts as a payment, and users see it.
+        // Unverified change counts as a payment, so users see it.
         let outputs = case.offered().unwrap().unsigned.outputs().unwrap();
         assert!(outputs.iter().all(|output| output.kind == OutputKind::Payment));
     }
@@ -269,6 +280,6 @@ fn transactions_in_the_log_must_have_the_form_that_we_write() {
             change(&|psbt| psbt.unsigned_tx.input[0].sequence = Sequence::MAX).contains("sequence")
         );
         let signed = case.psbt.serialize();
-        assert!(UnsignedTx::parse(chain, &signed).is_err(), "signatures are kept elsewhere");
+        assert!(UnsignedTx::parse(chain, &signed).is_err(), "the logged PSBT must have no signatures");
     }
 }

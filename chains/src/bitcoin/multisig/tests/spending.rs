@@ -1,5 +1,5 @@
-//! Verifies signed transactions with Bitcoin Core's script interpreter. For Taproot it needs all
-//! spent outputs.
+//! Tests multisig signing end to end, by verifying the signed transactions with Bitcoin Core's
+//! script interpreter (`libbitcoinconsensus`). Also checks weight estimates and size limits.
 
 use super::{CHANGE, SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::{
@@ -14,10 +14,12 @@ use bitcoin::{Transaction, TxOut, consensus::encode};
 use bitcoinconsensus::{Utxo, VERIFY_ALL_PRE_TAPROOT, VERIFY_TAPROOT, verify_with_flags};
 use strongroom_domain::{AddressPath, Branch, Bytes, Network};
 
-/// The supported sizes that users are most likely to need, and the largest one.
+/// Pairs of threshold and cosigner count: the most common configurations, and the largest supported
+/// one.
 const SIZES: [(usize, usize); 7] = [(2, 3), (2, 4), (3, 5), (5, 7), (6, 8), (7, 10), (9, 10)];
 
-/// Whether Bitcoin Core accepts every input of `raw`, which is `unsigned` with signatures.
+/// Whether Bitcoin Core accepts every input of `raw`, the signed form of `unsigned`. Taproot
+/// verification needs all spent outputs, which `unsigned` supplies.
 pub(super) fn consensus(unsigned: &UnsignedTx, raw: &Bytes) -> bool {
     let spent: Vec<&TxOut> = unsigned.spent.iter().map(|spent| &spent.output).collect();
     let outputs: Vec<Utxo> = spent
@@ -59,12 +61,13 @@ fn any_m_cosigners_can_spend() {
             // A cosigner who signs twice counts once.
             let twice: Vec<_> = vec![parts[0].clone(); threshold];
             assert!(unsigned.combine(&twice).is_err());
-            assert!(unsigned.combine(&parts).is_ok(), "more than enough is enough");
+            assert!(unsigned.combine(&parts).is_ok(), "signatures beyond the threshold are allowed");
         }
     }
 }
 
-/// BIP 322.
+/// A threshold of cosigners can sign a BIP 322 message, whose virtual transaction never passes as a
+/// payment.
 #[test]
 fn enough_cosigners_sign_a_text_without_making_a_payment() {
     for script_type in SCRIPT_TYPES {
@@ -87,7 +90,7 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
                 "{script_type:?} {threshold}/{cosigners}"
             );
             assert!(message.combine_message(&some[1..]).is_err());
-            // Signers read every payment like this.
+            // Signers parse every payment with this function, so they would refuse it.
             assert!(UnsignedTx::parse(chain, message.to_bytes().as_slice()).is_err());
         }
     }
@@ -134,7 +137,7 @@ fn each_input_may_have_signatures_of_different_cosigners() {
         assert!(mixed.input.len() > 1);
         mixed.input[1].witness = other.input[1].witness.clone();
         let raw: Bytes = encode::serialize(&mixed).into();
-        assert!(consensus(&unsigned, &raw), "{script_type:?}: the chain takes it");
+        assert!(consensus(&unsigned, &raw), "{script_type:?}: it must be consensus-valid");
         assert_eq!(unsigned.check_signed(&raw).unwrap().raw, raw);
         // The signature of another input is invalid.
         mixed.input[1].witness = mixed.input[0].witness.clone();
@@ -154,12 +157,12 @@ fn a_signed_transaction_reads_back_unchanged() {
         let own = |output: &&Output| output.kind == OutputKind::Own(super::CHANGE);
         assert_eq!(outputs.iter().filter(own).count(), 1);
         assert_eq!(outputs.len(), 2);
-        assert!(unsigned.decode(&|_| None).is_err(), "coins of somebody else");
+        assert!(unsigned.decode(&|_| None).is_err(), "foreign inputs must be refused");
     }
 }
 
-/// The estimate is never too low, and at most a byte too high for each signature, because DER
-/// signatures vary in length.
+/// The estimate is exact for Taproot. For P2WSH it may be up to two bytes per signature too high,
+/// because DER signatures vary in length.
 #[test]
 fn the_estimated_weight_of_an_input_is_never_too_low() {
     for script_type in SCRIPT_TYPES {
@@ -170,7 +173,8 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
             let signed: Transaction = encode::deserialize(signed.raw.as_slice()).unwrap();
             let inputs = u64::try_from(signed.input.len()).unwrap();
             let bare = unsigned.transaction.weight().to_wu();
-            // Only a transaction with a witness has the two bytes for marker and flag.
+            // Isolate the inputs' weight: each has 41 non-witness bytes, and the segwit marker and
+            // flag add 2 weight units to the signed transaction only.
             let real = signed.weight().to_wu() - (bare - inputs * 4 * 41) - 2;
             let reckoned = wallet.descriptor.input_weight().0 * inputs;
             let spare = match script_type {
@@ -185,7 +189,7 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
     }
 }
 
-/// Pays the whole wallet, less the fee, to one destination.
+/// Builds a payment of the wallet's whole balance, minus the fee, to one destination.
 fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
     let paid = wallet.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>() - 1_000;
     let plan = CoinSelection { inputs: wallet.utxos.clone(), change: None, fee: sats(1_000) };
@@ -196,7 +200,8 @@ fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildEr
     })
 }
 
-/// The sender of a deposit determines how long the transaction is that creates the UTXO.
+/// A P2WSH PSBT embeds the previous transaction of each input, whose size the depositor controls.
+/// The PSBT must still fit into one event-log entry.
 #[test]
 fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, ScriptType::P2wsh, 7, 10);

@@ -1,4 +1,5 @@
-//! Compares results with the vectors of the BIPs (`chains/tests/vectors/SOURCES.md`).
+//! Checks multisig scripts and descriptors against the test vectors of BIPs 67, 380, 383, 387
+//! and 389. `chains/tests/vectors/SOURCES.md` documents their sources.
 
 use super::{super::script::scripts, ScriptType};
 use crate::bitcoin::multisig::{Descriptor, KeyExpression};
@@ -13,7 +14,8 @@ fn keys(list: &[&str]) -> Vec<PublicKey> {
     list.iter().map(|key| key.parse().unwrap()).collect()
 }
 
-/// BIP 67 has vectors for P2SH. A witness script has the same bytes.
+/// BIP 67's vectors are P2SH redeem scripts, which have the same bytes as the P2WSH witness
+/// scripts.
 #[test]
 fn bip_67_sorts_keys() {
     let list = [
@@ -42,6 +44,7 @@ fn bip_67_sorts_keys() {
 const FIRST: &str = "xpub6ERApfZwUNrhLCkDtcHTcxd75RbzS1ed54G1LkBUHQVHQKqhMkhgbmJbZRkrgZw4koxb5JaHWkY4ALHY2grBGRjaDMzQLcgJvLJuZZvRcEL";
 const SECOND: &str = "xpub68NZiKmJWnxxS6aaHmn81bvJeTESw724CRDs6HbuccFQN9Ku14VQrADWgqbhhTHBaohPX4CjNLf9fq9MYo6oDaPPLPxSb7gwQN3ih19Zm4Y";
 
+/// Derives the public key at `path` from `xpub`.
 fn below(xpub: &str, path: &str) -> PublicKey {
     let path: DerivationPath = path.parse().unwrap();
     let xpub: Xpub = xpub.parse().unwrap();
@@ -63,7 +66,8 @@ fn bip_383_sorts_derived_keys() {
     }
 }
 
-/// The three extended private keys of the `multi` and `multi_a` vectors, with hardened steps.
+/// Derives the public keys at `index` from the three xprvs of the `multi` and `multi_a` vectors,
+/// whose paths have hardened steps.
 fn three(index: u32) -> Vec<PublicKey> {
     let parts = [
         (
@@ -100,7 +104,7 @@ fn bip_387_makes_tapscripts_without_a_key_path() {
         let keys = three(index.try_into().unwrap());
         assert_eq!(scripts(ScriptType::P2tr, 2, keys).unwrap().output.to_hex_string(), *script);
     }
-    // The vector with two keys, one of them fixed. Its private keys belong to FIRST and SECOND.
+    // The vector with two keys, one of them fixed. `FIRST` and `SECOND` are the xpubs of its xprvs.
     let keys = vec![FIRST.parse::<Xpub>().unwrap().public_key, below(SECOND, "0")];
     let script = "51202eea93581594a43c0c8423b70dc112e5651df63984d108d4fc8ccd3b63b4eafa";
     assert_eq!(
@@ -124,11 +128,13 @@ fn bip_380_checksums() {
         let error = Descriptor::import(text).unwrap_err().to_string();
         assert!(error.contains("checksum"), "{text}: {error}");
     }
+    // With a valid checksum, the import gets as far as rejecting the descriptor type.
     let error = Descriptor::import("raw(deadbeef)#89f8spxm").unwrap_err().to_string();
     assert!(error.contains("another kind"), "{error}");
 }
 
-/// We accept only some of BIP 380's key expressions. The errors say why.
+/// Only a subset of BIP 380's key expressions is supported, so some that the BIPs allow are refused
+/// too.
 #[test]
 fn bip_380_and_389_key_expressions() {
     let plain = "0260b2003c386519fc9eadf2b5cf124dd8eea4c4e68d5e154050a9346ea98ce600";

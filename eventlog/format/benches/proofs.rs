@@ -1,5 +1,8 @@
-//! Measures the Merkle tree: appending, proofs in a tree of ten million entries, and signatures of
-//! checkpoints. The tiles of the large tree are made up, which costs the same as real ones.
+//! Benchmarks the log's Merkle tree: appending, proofs in a tree of ten million entries, and
+//! checkpoint signatures.
+//!
+//! Proofs are computed from *tiles*, the runs of up to 256 hashes in which the tree is stored (C2SP
+//! tlog-tiles). The large tree's tiles are synthetic, which costs the same to process as real ones.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 
@@ -19,14 +22,16 @@ use strongroom_eventlog::{
 
 /// The size of the large tree: neither a power of two nor a multiple of 256.
 const SIZE: u64 = 10_000_019;
-/// The size of the older tree, of which it is proven that the large one continues it.
+/// The size of the older tree in consistency proofs.
 const OLD: u64 = 9_900_077;
-/// The leaf of which it is proven that the large tree contains it.
+/// The index of the leaf in inclusion proofs.
 const INDEX: u64 = 6_543_210;
+/// The number of entries in the append benchmark.
 const ENTRIES: u64 = 100_000;
 /// The size of a typical entry.
 const ENTRY_BYTES: usize = 600;
 
+/// Compares appending leaves to a [`Frontier`] with plain SHA-256 of the entries.
 fn growing(c: &mut Criterion) {
     let entries: Vec<_> = (0..ENTRIES)
         .map(|index| {
@@ -57,7 +62,8 @@ fn growing(c: &mut Criterion) {
     group.finish();
 }
 
-/// All leaves are equal, so the tiles match each other and proofs are valid.
+/// Synthesizes the named tiles of a tree whose leaves are all equal, so that the tiles are mutually
+/// consistent and proofs verify.
 fn tiles(names: &[Tile]) -> Tiles {
     let row = |tile: &Tile| {
         let height = 8 * u32::from(tile.level);
@@ -71,6 +77,7 @@ fn head(size: u64) -> TreeHead {
     TreeHead { size, root: root(size, &tiles(&root_tiles(size))).unwrap() }
 }
 
+/// Measures creating and verifying inclusion and consistency proofs.
 fn proving(c: &mut Criterion) {
     let old = head(OLD);
     let new = head(SIZE);
@@ -99,6 +106,8 @@ fn proving(c: &mut Criterion) {
     group.finish();
 }
 
+/// Measures signing, verifying and cosigning a checkpoint, and checking it against a 2-of-3 witness
+/// policy.
 fn signing(c: &mut Criterion) {
     let name = |text: &str| KeyName::new(text).unwrap();
     let log = LogKeys::from_seeds(&name("strongroom/bench"), &[1; 32], &[2; 32]).unwrap();
@@ -118,7 +127,8 @@ fn signing(c: &mut Criterion) {
     let mut group = c.benchmark_group("a checkpoint");
     let mut seconds = 0;
     group.bench_function("sign with both keys", |b| {
-        // A new time for each, because the number of attempts of ML-DSA-44 depends on the message.
+        // Vary the timestamp, because the number of rejection-sampling rounds in ML-DSA-44 depends
+        // on the message.
         let next = || {
             seconds += 1;
             now(seconds)
@@ -140,6 +150,7 @@ fn signing(c: &mut Criterion) {
     group.finish();
 }
 
+/// Returns a constant tree head, which keeps tile synthesis out of the signing measurement.
 fn head_of_bench() -> TreeHead {
     TreeHead { size: SIZE, root: leaf_hash(b"root") }
 }

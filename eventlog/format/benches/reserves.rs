@@ -1,10 +1,9 @@
-//! Measures a proof of reserves: building a tree of claims and all clients' proofs, as a ratio to
-//! hashing alone, for 10³, 10⁵ and 10⁶ clients. A claim is what the institution owes a client in
-//! one asset.
+//! Benchmarks a proof of reserves for 10³, 10⁵ and 10⁶ clients: building the Merkle sum tree of
+//! claims and generating every client's proof, each as a ratio to plain SHA-256 over the same
+//! number of blocks. A *claim* is what the institution owes one client in one asset.
 //!
-//! Run `cargo bench -p strongroom-eventlog --bench reserves`. It also prints how long the
-//! verification of one claim takes, how many bytes each client gets for it, and the most memory
-//! that the process used.
+//! Run `cargo bench -p strongroom-eventlog --bench reserves`. It also prints the time to verify one
+//! claim, the size of a claim's proof, and the process's peak memory use.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports ratios")]
@@ -20,17 +19,18 @@ use strongroom_eventlog::{Digest, Timestamp};
 use uuid::Uuid;
 
 const SIZES: [u32; 3] = [1_000, 100_000, 1_000_000];
+/// The number of measurements for each size.
 const ROUNDS: usize = 5;
 const SECRET: [u8; 32] = [7; 32];
 /// SHA-256 blocks for each client: 4 for its key, 2 for its positions, 2 to split the amount, 4 for
 /// commitments, 4 for leaves.
 const BLOCKS_PER_CLIENT: usize = 16;
-/// SHA-256 blocks for each leaf without a client, without the tag.
+/// SHA-256 blocks for each padding leaf (one without a client), excluding the tag.
 const BLOCKS_PER_PADDING: usize = 2;
-/// SHA-256 blocks for each node above the leaves, without the tag.
+/// SHA-256 blocks for each interior node, excluding the tag.
 const BLOCKS_PER_NODE: usize = 3;
 
-/// Hashes the same number of blocks and does nothing else.
+/// Times the baseline: hashing as many blocks as a tree for `clients` needs, and nothing else.
 fn bare(clients: u32) -> Duration {
     let clients = usize::try_from(clients).unwrap();
     let leaves = (2 * clients).next_power_of_two();
@@ -52,8 +52,8 @@ fn epoch() -> EpochFacts {
     EpochFacts { number: 1, size: 1, log_root, time: Timestamp::EPOCH, previous }
 }
 
-/// Returns the time to build the tree, the time with every client's proof, and the time to verify
-/// one claim. Also returns the length of a client's line.
+/// Returns three timings: building the tree, building it and generating every proof, and verifying
+/// one claim. Also returns the size of one claim as JSON, in bytes.
 fn tree(clients: u32) -> ([Duration; 3], usize) {
     let claims: Vec<_> =
         (0..clients).map(|n| (Uuid::from_u128(n.into()), u128::from(n) * 1_000)).collect();
@@ -71,7 +71,7 @@ fn tree(clients: u32) -> ([Duration; 3], usize) {
     ([built, proven, start.elapsed()], line)
 }
 
-/// The most memory that this process has used, according to Linux.
+/// Returns the process's peak resident set size as Linux reports it, or `unknown`.
 fn peak() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -1,5 +1,6 @@
-//! Compares the speed of the verifier with that of SHA-256 alone, over a log of a million entries.
-//! Only the verification is timed, not the creation of the log.
+//! Benchmarks hash chain verification against plain SHA-256, over a log of a million entries.
+//!
+//! The log is generated in parts, so that it is never in memory at once. Generation isn't timed.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, clippy::float_arithmetic, reason = "it reports a ratio")]
@@ -13,11 +14,13 @@ use strongroom_eventlog::{Digest, EntryRef, HashChain, Payload, Position, Timest
 use uuid::Uuid;
 
 const ENTRIES: u64 = 1_000_000;
+/// The number of entries generated at a time.
 const PART: u64 = 20_000;
 
+/// Consecutive entries, each as its encoded entry and its payload.
 type Part = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Creates a log whose entries have a command and two events.
+/// Generates a valid log in which each entry has a command and two events.
 struct Growing {
     position: Position,
     prev: Digest,
@@ -49,7 +52,7 @@ impl Growing {
     }
 }
 
-/// The time that `check` takes for the whole log.
+/// Returns the total time that `check` takes over a newly generated log.
 fn over_the_log(mut check: impl FnMut(&[u8], &[u8])) -> Duration {
     let mut log = Growing { position: Position::START, prev: Digest::ZERO };
     let mut spent = Duration::ZERO;
@@ -64,6 +67,7 @@ fn repeated(times: u64, mut once: impl FnMut() -> Duration) -> Duration {
     (0..times).map(|_| once()).sum()
 }
 
+/// Measures plain hashing, full verification and parsing alone, each in its own pass.
 fn verification(c: &mut Criterion) {
     let mut group = c.benchmark_group("a million entries");
     group.sample_size(10).throughput(Throughput::Elements(ENTRIES));
@@ -99,7 +103,8 @@ fn verification(c: &mut Criterion) {
     group.finish();
 }
 
-/// Both sides take turns with the same parts, so noise affects both.
+/// Prints the speed of verification relative to plain hashing. The measurements alternate over the
+/// same parts, so that noise affects them equally.
 fn ratio(_: &mut Criterion) {
     let mut log = Growing { position: Position::START, prev: Digest::ZERO };
     let mut chain = HashChain::start();

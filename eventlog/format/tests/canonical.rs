@@ -1,5 +1,8 @@
-//! An entry has exactly one valid spelling. Otherwise two spellings of the same entry would have
-//! different hashes. These tests give changed and foreign spellings to the parser directly.
+//! Tests that a log entry has exactly one valid encoding, because two encodings of the same entry
+//! would have different hashes. The tests feed mutated and non-canonical bytes directly to the
+//! parser.
+//!
+//! The last tests cover extending a [`HashChain`] and the line-based export format.
 
 #![allow(
     clippy::unwrap_used,
@@ -86,7 +89,8 @@ proptest! {
     }
 }
 
-/// The first entry of a log, with the payload `[1]`. The root over one element is the element's hash.
+/// Returns the first entry of a log, with the payload `[1]`. The Merkle root of a single element is
+/// its leaf hash.
 fn sample() -> Entry {
     Entry {
         position: Position::FIRST,

@@ -1,7 +1,10 @@
-//! The format of the log, byte by byte. Never regenerate these files to make a test pass.
+//! Golden-file tests that pin the event log's format byte for byte, and check that this crate and
+//! the auditors' Python scripts both detect corruption. Never regenerate the files to make a test
+//! pass.
 //!
-//! `golden/log.jsonl` is an export with five entries, and `leaves.txt` has their leaves. The program
-//! `golden/make_log.py` created both from the description in `docs/audit/formats.md`.
+//! `golden/log.jsonl` is an export of five entries, and `golden/leaves.txt` lists their Merkle leaf
+//! hashes. `golden/make_log.py` generated both from the specification in `docs/audit/formats.md`.
+//! An export holds *pairs*: an encoded entry and the payload that it commits to.
 
 #![allow(
     clippy::unwrap_used,
@@ -21,11 +24,11 @@ const LOG: &str = include_str!("golden/log.jsonl");
 const LEAVES: &str = include_str!("golden/leaves.txt");
 
 const PERSON: &str = "person:01936b0a-7c00-7000-8000-000000000001";
-/// In microseconds since 1970.
+/// Time of the first entry, in microseconds since the Unix epoch.
 const START: u64 = 1_795_367_880_000_000;
 const TIMES: [u64; 5] = [START, START, START + 1, START + 999_999, START + 86_400_000_000];
 
-/// The entries, made again from their payloads.
+/// Rebuilds the golden entries from their payloads, without reading the encoded entries.
 fn golden_entries() -> Vec<Entry> {
     let mut chain = HashChain::start();
     let mut entries = Vec::new();
@@ -43,6 +46,7 @@ fn golden_entries() -> Vec<Entry> {
     entries
 }
 
+/// Reads the golden export.
 fn pairs() -> Vec<RawEntry> {
     ExportReader::new(LOG.as_bytes()).collect::<Result<_, _>>().unwrap()
 }
@@ -55,7 +59,8 @@ fn export(pairs: &[RawEntry]) -> Vec<u8> {
     writer.finish().unwrap()
 }
 
-/// Verifies a log. After a gap, it looks for the missing entry.
+/// Verifies the hash chain and returns its last leaf. On a gap, searches the remaining entries to
+/// distinguish a missing entry from a swapped one.
 fn verify(pairs: &[RawEntry]) -> Result<Digest, ChainError> {
     let mut chain = HashChain::start();
     for (index, pair) in pairs.iter().enumerate() {
@@ -142,13 +147,15 @@ fn each_kind_of_corruption_has_its_own_error() {
     assert!(matches!(error, ChainError::TimeBackwards { position, .. } if position == at(5)));
 }
 
+/// Replaces `from` with `to` in the encoded entry at `index` (zero-based).
 fn change(log: &mut [RawEntry], index: usize, from: &str, to: &str) {
     let entry = String::from_utf8(log[index].entry.clone()).unwrap();
     assert!(entry.contains(from));
     log[index].entry = entry.replace(from, to).into_bytes();
 }
 
-/// Runs an auditor's script on an export. Returns whether it succeeds, and its output.
+/// Runs a script from `docs/audit` on an export of `pairs`. Returns whether it succeeded, and its
+/// combined stdout and stderr.
 fn python(script: &str, pairs: &[RawEntry]) -> (bool, String) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log.jsonl");

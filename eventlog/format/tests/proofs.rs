@@ -1,7 +1,12 @@
-//! Tests notes, checkpoints, cosignatures, witness policies, requests to witnesses and receipts, byte
-//! by byte. A note is a text with signature lines, and a checkpoint is one. Each of these texts has
-//! exactly one valid spelling. `golden/make_proofs.py` created the golden files from the
-//! specifications.
+//! Golden-file and strict-parsing tests for the transparency log formats: notes, checkpoints,
+//! cosignatures, witness policies, `add-checkpoint` requests and receipts.
+//!
+//! A *note* is a text followed by signature lines. A *checkpoint* is a note that states the log's
+//! size and Merkle root. A *witness* cosigns a checkpoint after verifying that it extends the last
+//! one it saw. A *receipt* proves that an entry is included in a witnessed checkpoint.
+//!
+//! Each format has exactly one valid encoding. `golden/make_proofs.py` generated the golden files
+//! from the specifications.
 
 #![allow(
     clippy::unwrap_used,
@@ -28,6 +33,7 @@ const RECEIPT: &str = include_str!("golden/receipt.tlog-proof");
 const RECEIPT_OF_EVENT: &str = include_str!("golden/receipt-of-event.tlog-proof");
 const LOG: &str = include_str!("golden/log.jsonl");
 const ORIGIN: &str = "strongroom/01936b0a-7c00-7000-8000-0000000000ff";
+/// Time of the golden signatures, in seconds since the Unix epoch.
 const TIME: u64 = 1_795_367_890;
 
 fn name(text: &str) -> KeyName {
@@ -38,6 +44,7 @@ fn now() -> Timestamp {
     Timestamp::from_micros(TIME * 1_000_000)
 }
 
+/// The log's signing keys.
 fn log() -> LogKeys {
     LogKeys::from_seeds(&name(ORIGIN), &[1; 32], &[2; 32]).unwrap()
 }
@@ -51,11 +58,13 @@ fn witnesses() -> [WitnessKey; 3] {
     ]
 }
 
+/// A policy that requires cosignatures from two of the three witnesses.
 fn policy() -> WitnessPolicy {
     let keys = witnesses().map(|witness| witness.verifier().clone()).to_vec();
     WitnessPolicy::majority(log().verifier(), keys, 2).unwrap()
 }
 
+/// The golden log's five entries, each as `(encoded entry, payload)`.
 fn pairs() -> Vec<(Vec<u8>, Vec<u8>)> {
     let pairs = ExportReader::new(LOG.as_bytes()).map(Result::unwrap);
     pairs.map(|pair| (pair.entry, pair.payload)).collect()
@@ -65,12 +74,14 @@ fn leaves() -> Vec<Digest> {
     pairs().iter().map(|(entry, _)| leaf_hash(entry)).collect()
 }
 
+/// The tree head over the first `size` golden entries.
 fn head(size: usize) -> TreeHead {
     let mut frontier = Frontier::new();
     leaves().into_iter().take(size).for_each(|leaf| frontier.push(leaf, |_, _, _| ()));
     frontier.head()
 }
 
+/// The golden log's Merkle tree, which fits in one tile.
 fn tiles() -> Tiles {
     [(Tile::in_tree(0, 0, 5).unwrap(), leaves())].into_iter().collect()
 }
@@ -95,7 +106,7 @@ fn golden_files_parse_and_print_unchanged() {
 #[test]
 fn this_crate_writes_the_golden_files() {
     assert_eq!(policy().to_string(), POLICY);
-    // Without the ML-DSA-44 signatures, which were created with randomness.
+    // The ML-DSA-44 signatures are randomized, so only the Ed25519 ones are compared.
     let signed = log().sign(head(5), now()).unwrap();
     let golden = golden_note();
     assert_eq!(signed.note().text(), golden.text());
@@ -147,12 +158,13 @@ fn a_receipt_can_show_the_command_or_one_event_alone() {
         let checked = receipt.verify(&policy()).unwrap();
         assert_eq!((checked.position().get(), checked.is_whole()), (3, false));
         assert_eq!(checked.elements(), std::slice::from_ref(element));
-        assert_eq!(receipt.showing_only(0), None, "it doesn't have the others");
+        assert_eq!(receipt.showing_only(0), None, "a single-element receipt omits the other elements");
     }
     assert_eq!(whole.showing_only(5), None);
 }
 
-/// The golden receipt of an event, with another text in its line `extra`.
+/// Parses the golden single-event receipt after replacing `from` with `to` in its base64-encoded
+/// `extra` line.
 fn receipt_of_event(from: &str, to: &str) -> Result<Receipt, ReceiptError> {
     let line = RECEIPT_OF_EVENT.lines().nth(1).unwrap();
     let extra = STANDARD.decode(line.strip_prefix("extra ").unwrap()).unwrap();
@@ -183,6 +195,8 @@ fn a_receipt_of_one_event_with_any_change_is_refused() {
     }
 }
 
+/// Builds the receipt for the third entry after `change` has tampered with its entry, payload,
+/// index or inclusion path.
 fn receipt(change: impl FnOnce(&mut Vec<u8>, &mut Vec<u8>, &mut u64, &mut Vec<Digest>)) -> Receipt {
     let (mut entry, mut payload) = pairs()[2].clone();
     let mut index = 2;
@@ -210,7 +224,7 @@ fn a_receipt_with_any_change_is_refused() {
     assert!(matches!(error, UnprovenReceipt::Inclusion(ProofError::Length { .. })), "{error}");
     let error = unproven(receipt(|_, _, _, path| path.swap(0, 1)));
     assert!(matches!(error, UnprovenReceipt::Inclusion(ProofError::Root { .. })), "{error}");
-    // Another history, which the log signed but no witness cosigned.
+    // A fork that the log signed, with the witnesses' cosignatures copied from the real checkpoint.
     let mut other =
         log().sign(TreeHead { size: 5, root: Digest::ZERO }, now()).unwrap().note().clone();
     let (entry, payload) = pairs()[2].clone();
@@ -258,6 +272,7 @@ fn a_receipt_has_one_spelling() {
     assert_eq!(new(b"a", b"b\nc"), Err(ReceiptError::Extra));
 }
 
+/// An all-zero hash as a line of base64.
 fn line_of_zeros() -> String {
     format!("{}=\n", "A".repeat(43))
 }
@@ -316,7 +331,7 @@ fn a_checkpoint_has_one_spelling() {
     }
 }
 
-/// Another program could sign a note with a line after the root.
+/// The checkpoint format allows extension lines after the root, and other software could sign one.
 #[test]
 fn our_checkpoints_have_no_extension_lines() {
     let extended = CHECKPOINT.replacen("\n\n", "\nextension\n\n", 1);
@@ -344,10 +359,12 @@ fn signed_messages_match_the_specification() {
     assert_eq!(cosignature::cosigned_message(&name("w"), 1, "", head), None);
 }
 
+/// The golden `add-checkpoint` request, which advances a witness from size 3 to size 5.
 fn request() -> AddCheckpoint {
     ADD_CHECKPOINT.parse().unwrap()
 }
 
+/// Returns why a witness whose latest tree head is `last` rejects `request`.
 fn refusal(last: Option<TreeHead>, log: &LogVerifier, request: &AddCheckpoint) -> WitnessRefusal {
     accept(last, log, request).unwrap_err()
 }
@@ -357,7 +374,7 @@ fn a_witness_responds_with_the_statuses_of_the_protocol() {
     let ours = log().verifier();
     let accepted = accept(Some(head(3)), &ours, &request()).unwrap();
     assert_eq!(accepted.head(), head(5));
-    // The same request again, after the first was stored. The proof from 5 to 5 is empty.
+    // A retry after the first request was stored. The consistency proof from 5 to 5 is empty.
     let again = AddCheckpoint { old: 5, proof: Vec::new(), ..request() };
     accept(Some(head(5)), &ours, &again).unwrap();
     let first = AddCheckpoint { old: 0, proof: Vec::new(), ..request() };
@@ -397,8 +414,8 @@ fn a_request_has_one_spelling() {
         assert!(ADD_CHECKPOINT.contains(from), "{from}");
         ADD_CHECKPOINT.replacen(from, to, 1).parse::<AddCheckpoint>().unwrap_err().to_string()
     };
-    assert!(wrong("old 3", "old 03").contains("begins with 'old <size>'"));
-    assert!(wrong("old 3", "3").contains("begins with 'old <size>'"));
+    assert!(wrong("old 3", "old 03").contains("must begin with 'old <size>'"));
+    assert!(wrong("old 3", "3").contains("must begin with 'old <size>'"));
     assert!(wrong("old 3\n", "old 3\nAAAA\n").contains("line 1 of the consistency proof"));
     assert!(wrong("\n\n", "\n").contains("of the consistency proof"));
     let lines = format!("old 3\n{}", line_of_zeros().repeat(60));

@@ -1,11 +1,13 @@
-//! Tests trees of claims and clients' proofs byte by byte, and that changed proofs are refused.
+//! Tests the Merkle sum trees behind proof of reserves: they match the golden files, and tampered
+//! client proofs are rejected.
 //!
-//! A claim is what the institution owes a client in one asset. It is split into two chunks, and each is
-//! a leaf in a random slot of the asset's tree. Every node has the sum of the amounts below it, so the
-//! path from a chunk to the published root proves that the total includes the chunk.
+//! A *claim* is what the institution owes one client in one asset. It is split into two *chunks*,
+//! each a leaf in a random slot of that asset's tree. Every node carries the sum of the amounts
+//! below it, so the path from a chunk to the published root proves that the total liabilities
+//! include the chunk. An *epoch* is one published snapshot of the liabilities.
 //!
-//! `golden/make_reserves.py` created the golden files from docs/audit/reserves.md, without code of
-//! this crate.
+//! `golden/make_reserves.py` generated the golden files from `docs/audit/reserves.md`,
+//! independently of this crate.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,9 +27,10 @@ use uuid::Uuid;
 const CLIENT: &str = include_str!("golden/reserves-client.jsonl");
 const ROOTS: &str = include_str!("golden/reserves.json");
 
-/// A node in a path: the sum in 16 bytes, and the hash in 32.
+/// Size of one node in a path: a 16-byte sum followed by a 32-byte hash.
 const NODE_BYTES: usize = 48;
 
+/// The secret from which the golden trees were built.
 fn secret() -> [u8; 32] {
     std::array::from_fn(|at| u8::try_from(at).unwrap())
 }
@@ -36,7 +39,7 @@ fn client(number: u128) -> Uuid {
     Uuid::from_u128(0x0193_6b0a_7c00_7000_8000_0000_0000_0000 | number)
 }
 
-/// The golden file of client 1, who has claims in two assets.
+/// Parses the golden proof file of client 1, who has claims in two assets.
 fn golden() -> (ClientHeader, Vec<Claim>) {
     let mut lines = CLIENT.lines();
     let header = serde_json::from_str(lines.next().unwrap()).unwrap();
@@ -46,6 +49,7 @@ fn golden() -> (ClientHeader, Vec<Claim>) {
 /// An asset, its decimals, and what each client is owed.
 type AssetClaims = (&'static str, u8, Vec<(Uuid, u128)>);
 
+/// All clients' claims, from which the golden trees were built.
 fn golden_claims() -> [AssetClaims; 2] {
     let claims = |owed: &[(u128, u128)]| owed.iter().map(|(n, owed)| (client(*n), *owed)).collect();
     let ether = [(1, (1_u128 << 100) + 5), (2, 1), (3, 0)];
@@ -57,7 +61,7 @@ fn epoch() -> EpochFacts {
     golden().0.epoch
 }
 
-/// Checks the golden file after a change. Returns the amounts owed.
+/// Applies `change` to the golden proof file and verifies it. Returns the amount owed per asset.
 fn changed(
     change: impl FnOnce(&mut ClientHeader, &mut Vec<Claim>),
 ) -> Result<Vec<u128>, ClientError> {
@@ -67,7 +71,7 @@ fn changed(
     Ok(checked.owed.into_iter().map(|(_, _, owed)| owed).collect())
 }
 
-/// Changes bytes of the first path of the golden file's first claim.
+/// Like [`verify_tampered`], but changes the decoded path of the first claim's first chunk.
 fn with_path(change: impl FnOnce(&mut Vec<u8>)) -> Result<Vec<u128>, ClientError> {
     changed(|_, claims| {
         let path = &mut claims[0].chunks[0].path;
@@ -108,7 +112,7 @@ fn a_tree_matches_the_golden_file() {
 fn a_node_with_a_wrong_sum_is_refused() {
     let published = changed(|header, _| header.assets[0].owed = 1 << 100);
     assert_not_included(published);
-    // The same in a lower node: a sibling's sum is too small.
+    // Understating a sum lower in the tree, here a sibling's, is detected too.
     assert_not_included(with_path(|path| path[2 * NODE_BYTES..][..16].fill(0)));
 }
 
@@ -122,7 +126,8 @@ fn a_sum_that_overflows_is_refused() {
 
 #[test]
 fn an_inner_node_is_refused_as_a_leaf() {
-    // The path starts one level higher, first with the same depth, then with a smaller one.
+    // Start the path one level higher: first with the declared depth unchanged, then reduced to
+    // match.
     assert_not_included(with_path(|path| drop(path.drain(..NODE_BYTES))));
     let shallow = changed(|header, claims| {
         header.assets[0].depth -= 1;
@@ -173,6 +178,7 @@ fn a_leaf_at_another_position_is_refused() {
     assert_not_included(changed(|_, claims| claims[1].chunks[0].slot += 16));
 }
 
+/// Otherwise the institution could understate its liabilities by counting two equal claims once.
 #[test]
 fn two_clients_cannot_be_given_the_same_leaf() {
     assert_not_included(changed(|header, _| header.client = client(2)));

@@ -1,5 +1,9 @@
-//! Compares the tree with published vectors (`SOURCES.md` names them) and with the crate
-//! `tlog_tiles`.
+//! Checks the log's Merkle tree (roots, inclusion proofs, consistency proofs and tile paths)
+//! against published test vectors, listed in `SOURCES.md`, and differentially against the
+//! `tlog_tiles` crate.
+//!
+//! A *tile* is a run of up to 256 stored hashes at one level of the tree. Proofs are built from
+//! tiles.
 
 #![allow(
     clippy::unwrap_used,
@@ -41,7 +45,7 @@ const ROOTS: [&str; 8] = [
     "5dc9da79a70659a9ad559cb701ded9a2ab9d823aad2f4960cfe370eff4604328",
 ];
 
-// Nodes of this tree: `L4` is leaf 4, and `N4567` the node above the leaves 4 to 7.
+// Nodes of the reference tree: `L4` is leaf 4, and `N4567` is the node above leaves 4 to 7.
 const L0: &str = ROOTS[0];
 const L1: &str = "96a296d224f285c67bee93c30f8a309157f0daa35dc5b87e410b78630a09cfc7";
 const L4: &str = "bc1a0643b12e4d2d7c77918f44e0f4f79a838b6cf9ec5b5c283e1f4d88599e6b";
@@ -50,7 +54,7 @@ const N45: &str = "0ebc5d3437fbe2db158b9f126a1d118e308181031d0a949f8dededebc558e
 const N67: &str = "ca854ea128ed050b41b35ffc1b87b8eb2bde461e9e3b5596ece6b9d5975a0ae0";
 const N4567: &str = "6b47aaf29ee3c2af9af889bc1fb9254dabd31177f16232dd6aab035ca39bf6e4";
 
-/// A leaf's index, the tree's size, and the proof that the tree contains the leaf.
+/// Test vectors: leaf index, tree size and inclusion proof.
 const INCLUSION: [(u64, u64, &[&str]); 7] = [
     (0, 1, &[]),
     (0, 2, &[L1]),
@@ -61,7 +65,7 @@ const INCLUSION: [(u64, u64, &[&str]); 7] = [
     (5, 8, &[L4, N67, ROOTS[3]]),
 ];
 
-/// The sizes of two trees, and the proof that the second begins with the first.
+/// Test vectors: old size, new size and consistency proof.
 const CONSISTENCY: [(u64, u64, &[&str]); 4] =
     [(1, 1, &[]), (1, 8, &[L1, N23, N4567]), (2, 5, &[N23, L4]), (6, 8, &[N45, N67, ROOTS[3]])];
 
@@ -80,7 +84,7 @@ fn reference_leaves() -> Vec<Digest> {
     ENTRIES.iter().map(|entry| leaf_hash(&unhex(entry))).collect()
 }
 
-/// The leaves and subtrees, as a store keeps them.
+/// The hashes that a store persists, indexed by tile level: leaves first, then subtree roots.
 struct Rows(Vec<Vec<Digest>>);
 
 impl Rows {
@@ -135,7 +139,7 @@ fn the_reference_tree_has_the_published_roots_and_proofs() {
     }
 }
 
-/// A proof from Google's log Argon 2020 when it had 961,984,011 entries.
+/// Uses proofs from Google's Certificate Transparency log Argon 2020, at 961,984,011 entries.
 #[test]
 fn the_proofs_of_a_public_log_verify() {
     let read = |text: &str| -> Vec<Digest> { text.lines().map(hash).collect() };
@@ -156,7 +160,7 @@ fn the_proofs_of_a_public_log_verify() {
     verify_consistency(TreeHead { size: 3_654_491, ..old }, head, &proof).unwrap_err();
 }
 
-/// The hashes, numbered as in `tlog_tiles`.
+/// The tree's hashes in the storage order of `tlog_tiles`.
 struct Theirs(Vec<tlog::Hash>);
 
 impl tlog::HashReader for Theirs {
@@ -173,7 +177,7 @@ fn ours(hashes: Vec<tlog::Hash>) -> Vec<Digest> {
     hashes.into_iter().map(|hash| Digest(hash.0)).collect()
 }
 
-/// A tree with `count` leaves, for this crate and for `tlog_tiles`.
+/// Builds the same tree of `count` leaves with this crate and with `tlog_tiles`.
 fn both(count: u64) -> (Rows, Theirs) {
     let leaves: Vec<_> = (0..count).map(|index| leaf_hash(&index.to_le_bytes())).collect();
     let mut stored = Theirs(Vec::new());
@@ -184,8 +188,8 @@ fn both(count: u64) -> (Rows, Theirs) {
     (Rows::new(&leaves), stored)
 }
 
-/// Compares the root at `size`. For each of the `others`, which are smaller or equal, also compares the
-/// proofs for the last leaf of a tree of that size, and for that tree itself.
+/// Asserts that both implementations agree on the root at `size` and, for each `n <= size` in
+/// `others`, on the inclusion proof of leaf `n - 1` and the consistency proof from `n`.
 fn agree(rows: &Rows, stored: &Theirs, size: u64, others: impl Iterator<Item = u64>) {
     assert_eq!(rows.root(size), Digest(tlog::tree_hash(size, stored).unwrap().0));
     for other in others {

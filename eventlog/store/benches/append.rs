@@ -1,9 +1,12 @@
-//! Measures durable appends of one entry each by 1, 16 and 256 writers, and compares them with
-//! plain inserts of the same rows through rusqlite. One table gets them in batches of the log's size,
-//! and another with one row for each writer, which is the best that a group commit could do. The log
-//! and the tables take turns, and the ratio counts.
+//! Benchmarks durable single-entry appends on SQLite with 1, 16 and 256 concurrent writers, against
+//! plain rusqlite inserts of the same rows.
 //!
-//! `cargo bench -p strongroom-store [-- ROUNDS]`. `BENCH_DIR` is the directory for the files.
+//! There are two baselines. One uses the log's average batch size, and the other commits one row
+//! per writer, the best that group commit could achieve. The log and the baselines alternate in
+//! short rounds, so the ratio is the figure to compare across runs.
+//!
+//! Run with `cargo bench -p strongroom-store [-- ROUNDS]`. `BENCH_DIR` sets the directory for the
+//! database files.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -19,14 +22,15 @@ use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 
 const ROUND: Duration = Duration::from_millis(250);
-/// In bytes.
+/// Payload size in bytes.
 const PAYLOAD: usize = 300;
 
+/// Settings and schema of a baseline database.
 const BARE: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE entries (
     position INTEGER PRIMARY KEY, entry BLOB NOT NULL, payload BLOB NOT NULL) STRICT;";
 
-/// Appends one entry after another, and returns how long each took.
+/// Appends entries sequentially until the deadline, and returns each append's latency.
 async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
     let mut taken = Vec::new();
     loop {
@@ -39,28 +43,30 @@ async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
     }
 }
 
-/// A log, and the plain tables that get the same rows.
+/// The log and the two baseline tables that receive the same rows.
 struct Trio {
     log: Arc<SqliteLog>,
-    /// Gets batches as large as the log's were on average.
+    /// Baseline that uses the log's average batch size.
     alike: Bare,
-    /// Gets a row for each writer in each batch.
+    /// Baseline that commits one row per writer.
     full: Bare,
 }
 
-/// A plain table, in which nothing is hashed or checked.
+/// A baseline table, with no hashing or validation.
 struct Bare(Connection);
 
+/// Measurements accumulated over rounds.
 #[derive(Default)]
 struct Sum {
-    /// The time that the log took.
+    /// Total time spent appending to the log.
     ours: Duration,
-    /// For each round, the time of the inserts in per cent of the log's.
+    /// Per round, the `same_batches` baseline's time as a percentage of the log's.
     alike: Vec<f64>,
+    /// The same for the `full` baseline.
     full: Vec<f64>,
     rows: u64,
     commits: u64,
-    /// The time that each append took.
+    /// Latency of each append.
     taken: Vec<Duration>,
 }
 
@@ -71,8 +77,7 @@ impl Trio {
         Self { log: Arc::new(log), alike: bare("alike"), full: bare("full") }
     }
 
-    /// Appends for `length`, then inserts the same rows into the plain tables, with both batch
-    /// sizes.
+    /// Appends to the log for `length`, then inserts the same rows into both baselines.
     fn round(&mut self, runtime: &Runtime, writers: usize, length: Duration, sum: &mut Sum) {
         let from = self.log.head().position;
         let commits = self.log.commits();
@@ -107,6 +112,7 @@ impl Bare {
         Self(db)
     }
 
+    /// Inserts `records` in transactions of `batch` rows, and returns the elapsed time.
     fn insert(&mut self, records: &[Record], batch: usize) -> Duration {
         let mut insert = self.0.prepare("INSERT INTO entries VALUES (?1, ?2, ?3)").unwrap();
         let start = Instant::now();
@@ -133,7 +139,7 @@ async fn read_after(log: &SqliteLog, after: Position) -> Vec<Record> {
     }
 }
 
-/// The median, and the range of the middle half.
+/// Formats the median and the interquartile range.
 fn quartiles(mut ratios: Vec<f64>) -> String {
     ratios.sort_unstable_by(f64::total_cmp);
     let quartile =
@@ -154,7 +160,7 @@ fn main() {
     );
     for writers in [1_usize, 16, 256] {
         let mut trio = Trio::open(directory.path(), writers);
-        // The first round fills caches, and lets both files grow.
+        // A discarded warm-up round fills the caches and grows the files.
         trio.round(&runtime, writers, ROUND, &mut Sum::default());
         let mut sum = Sum::default();
         (0..rounds).for_each(|_| trio.round(&runtime, writers, ROUND, &mut sum));

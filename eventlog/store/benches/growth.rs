@@ -1,10 +1,13 @@
-//! Measures whether a longer log is slower: appends by 1, 16 and 256 writers, and proofs, with ten
-//! thousand to ten million entries. All sizes take turns, and the ratio to the shortest log counts.
+//! Benchmarks whether the log slows down as it grows. Measures appends by 1, 16 and 256 writers,
+//! and Merkle proofs, at ten thousand to ten million entries (one million on PostgreSQL). The sizes
+//! alternate in rounds, and the ratio to the shortest log is the figure to compare.
 //!
-//! `cargo bench -p strongroom-store --bench growth [-- ROUNDS]`. `GROWTH_SIZES` sets other sizes
-//! for SQLite (`10000,100000`). `BENCH_DIR` is the directory for the files, which needs 9 GB. With
-//! `BENCH_KEEP` the files stay there as `growth-SIZE.db`, for `cargo bench -p strongroom-replay`.
-//! `TMPDIR` is the directory for PostgreSQL.
+//! Run with `cargo bench -p strongroom-store --bench growth [-- ROUNDS]`. Environment variables:
+//!
+//! - `GROWTH_SIZES`: other log sizes, such as `10000,100000`.
+//! - `BENCH_DIR`: the directory for the SQLite files, which need 9 GB.
+//! - `BENCH_KEEP`: keeps those files as `growth-SIZE.db`, for `cargo bench -p strongroom-replay`.
+//! - `TMPDIR`: the directory for PostgreSQL.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -26,15 +29,15 @@ use tokio::runtime::Runtime;
 use uuid::Uuid;
 use workload::{Done, fill, load, percentile, spread, write};
 
-/// Shorter logs are created again for each round, because a round makes them much longer.
+/// Logs up to this size are recreated for each round, because one round grows them significantly.
 const SHORT: u64 = 100_000;
-/// In bytes, for the entries before the measurement.
+/// Payload size of the prefilled entries, in bytes.
 const PAYLOAD: usize = 200;
 const PROOFS: u64 = 500;
-/// Longer than any round, because rounds end after a number of appends.
+/// A time limit that is never reached, because rounds end after a fixed number of appends.
 const HOUR: Duration = Duration::from_hours(1);
 
-/// Creates logs, and measures them.
+/// Creates and measures logs on one storage backend.
 struct Place {
     runtime: Runtime,
     kind: Kind,
@@ -45,25 +48,26 @@ enum Kind {
     Sqlite {
         /// The directory for the first log of each size, which `BENCH_KEEP` keeps.
         first: PathBuf,
-        /// The directory for short logs that are created again.
+        /// The directory for recreated short logs.
         again: PathBuf,
     },
     Postgres(Cluster),
 }
 
-/// A log with about `size` entries.
+/// A log prefilled to about `size` entries.
 struct Grown {
     size: u64,
     log: Arc<dyn AppendLog>,
 }
 
 impl Place {
+    /// Creates a new log and fills it to `size` entries.
     fn grow(&self, size: u64) -> Grown {
         let location = match &self.kind {
             Kind::Sqlite { first, again } => {
                 let path = first.join(format!("growth-{size}.db"));
                 if path.exists() {
-                    // The previous log may still be closing.
+                    // Use a new file, because the previous log may still be closing.
                     LogLocation::Sqlite(again.join(format!("{size}-{}.db", Uuid::now_v7())))
                 } else {
                     LogLocation::Sqlite(path)
@@ -79,6 +83,7 @@ impl Place {
         Grown { size, log }
     }
 
+    /// Prints each log's append throughput and latency with `writers` concurrent writers.
     fn appends(&self, logs: &mut [Grown], writers: usize, rounds: usize) {
         let count = match writers {
             1 => 1000,
@@ -92,7 +97,7 @@ impl Place {
                     *grown = self.grow(grown.size);
                 }
                 let made = self.runtime.block_on(write(&grown.log, writers, count, HOUR));
-                // The first round fills caches.
+                // Round 0 only warms the caches.
                 if round > 0 {
                     done.push(made);
                 }
@@ -117,13 +122,14 @@ impl Place {
         }
     }
 
+    /// Prints the latency of inclusion and consistency proofs.
     fn proofs(&self, grown: &Grown) {
         let mut included = Vec::new();
         let mut consistent = Vec::new();
         let size = grown.log.head().position.get();
         let log: &dyn ReadLog = &*grown.log;
         for number in 0..PROOFS {
-            // Well distributed, and the same in each run.
+            // Multiplicative hashing spreads the indexes evenly and reproducibly.
             let index = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) % size;
             let start = Instant::now();
             let position = Position::new(index + 1).unwrap();
@@ -185,7 +191,7 @@ fn main() {
     let temporary = tempfile::tempdir_in(&directory).unwrap();
     let keep = std::env::var_os("BENCH_KEEP").is_some();
     let path = if keep { Path::new(&directory) } else { temporary.path() };
-    // PostgreSQL first, because its files are gone before those of SQLite come.
+    // PostgreSQL runs first, so that its files are deleted before the SQLite files are created.
     let postgres = Place {
         runtime: Runtime::new().unwrap(),
         kind: Kind::Postgres(Cluster::start()),

@@ -1,9 +1,11 @@
-//! Measures durable appends of one entry each on PostgreSQL, by 1, 16 and 256 writers, and compares
-//! them with a plain `INSERT … SELECT FROM unnest` of the same rows in batches of the same size.
-//! Both sides take turns on the same server, and the ratio counts.
+//! Benchmarks durable single-entry appends on PostgreSQL with 1, 16 and 256 concurrent writers.
 //!
-//! `cargo bench -p strongroom-store --bench postgres [-- ROUNDS]`. `TMPDIR` is the directory for the
-//! database.
+//! The baseline (`bare`) is a plain `INSERT … SELECT FROM unnest` of the same rows at the same
+//! batch size. The log and the baseline alternate on the same server, so the ratio is the figure to
+//! compare across runs.
+//!
+//! Run with `cargo bench -p strongroom-store --bench postgres [-- ROUNDS]`. `TMPDIR` sets the
+//! directory for the database.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -23,7 +25,7 @@ use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 
 const ROUND: Duration = Duration::from_millis(250);
-/// In bytes.
+/// Payload size in bytes.
 const PAYLOAD: usize = 300;
 
 const BARE: &str = "CREATE TABLE bare (
@@ -33,7 +35,7 @@ const INSERT: &str = "INSERT INTO bare SELECT position, entry, payload::json
 const ROWS: &str = "SELECT position, entry, payload::text
   FROM strongroom_log.entries WHERE position > $1 ORDER BY position";
 
-/// Appends one entry after another, and returns how long each took.
+/// Appends entries sequentially until the deadline, and returns each append's latency.
 async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
     let mut taken = Vec::new();
     loop {
@@ -46,23 +48,24 @@ async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
     }
 }
 
-/// A log, and the plain table that gets the same rows.
+/// The log, and a connection to the baseline table that receives the same rows.
 struct Pair {
     log: PostgresLog,
     bare: PgConnection,
 }
 
+/// Measurements accumulated over rounds.
 #[derive(Default)]
 struct Sum {
-    /// The time that the log took.
+    /// Total time spent appending to the log.
     ours: Duration,
-    /// The time that the inserts took.
+    /// Total time spent on baseline inserts.
     bare: Duration,
-    /// For each round, the time of the inserts in per cent of the log's.
+    /// Per round, the baseline's time as a percentage of the log's.
     ratios: Vec<f64>,
     rows: u64,
     commits: u64,
-    /// The time that each append took.
+    /// Latency of each append.
     taken: Vec<Duration>,
 }
 
@@ -74,8 +77,8 @@ impl Pair {
         Self { log, bare }
     }
 
-    /// Appends for a while, then inserts the same rows into the plain table, in batches of the same
-    /// size.
+    /// Appends to the log for one [`ROUND`], then inserts the same rows into the baseline table at
+    /// the log's average batch size.
     async fn round(&mut self, writers: usize, sum: &mut Sum) {
         let from = self.log.head().position;
         let commits = self.log.commits();
@@ -110,6 +113,7 @@ impl Pair {
     }
 }
 
+/// The column arrays for one baseline [`INSERT`].
 #[derive(Default)]
 struct Batch {
     positions: Vec<i64>,
@@ -134,7 +138,7 @@ impl Batch {
     }
 }
 
-/// The median, and the range of the middle half.
+/// Formats the median and the interquartile range.
 fn quartiles(mut ratios: Vec<f64>) -> String {
     ratios.sort_unstable_by(f64::total_cmp);
     let quartile =
@@ -154,7 +158,7 @@ fn main() {
         let mut sum = Sum::default();
         runtime.block_on(async {
             let mut pair = Pair::open(&cluster.database()).await;
-            // The first round fills caches, and lets both tables grow.
+            // A discarded warm-up round fills the caches and grows both tables.
             pair.round(writers, &mut Sum::default()).await;
             for _ in 0..rounds {
                 pair.round(writers, &mut sum).await;

@@ -1,9 +1,11 @@
-//! Measures inclusion and consistency proofs in SQLite logs of ten thousand to ten million entries.
-//! The files are in the system's cache, like those of a log in use.
+//! Benchmarks Merkle inclusion and consistency proofs on SQLite logs of ten thousand to ten million
+//! entries. The files are in the OS page cache, as they would be for a live log.
 //!
-//! The logs have only the last thousand entries and the whole tree, because proofs read nothing
-//! else. `cargo bench -p strongroom-store --bench proof [-- PROOFS]`. `BENCH_DIR` is the directory for
-//! the files.
+//! The logs are synthetic: they contain the whole tree but only the last thousand entries, because
+//! opening a log and building proofs read nothing else.
+//!
+//! Run with `cargo bench -p strongroom-store --bench proof [-- PROOFS]`. `BENCH_DIR` sets the
+//! directory for the database files.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -18,15 +20,16 @@ use strongroom_store::{Head, Position, SqliteLog, consistency, inclusion};
 use strongroom_store_testkit::entry_after;
 use tokio::runtime::Runtime;
 
-/// How many of its last entries a log verifies when it is opened.
+/// The number of trailing entries that a log verifies when it is opened.
 const TAIL: u64 = 1000;
-/// The log stores the hashes of this many entries in one row.
+/// The number of leaf hashes per row of `leaf_tiles`.
 const TILE: usize = 256;
 
-/// The tree of a log, as its tables store it.
+/// Writes a Merkle tree directly into the log's tables.
 struct Grown<'a> {
     db: &'a Connection,
     tree: Frontier,
+    /// The leaf hashes of the incomplete last tile.
     tile: Vec<u8>,
 }
 
@@ -49,7 +52,7 @@ impl Grown<'_> {
     }
 }
 
-/// Creates a file that opens as a log with `size` entries.
+/// Creates a database that opens as a log of `size` entries, of which only the last [`TAIL`] exist.
 fn make(path: &Path, size: u64) {
     drop(SqliteLog::open(path).unwrap());
     let db = Connection::open(path).unwrap();
@@ -77,11 +80,12 @@ fn make(path: &Path, size: u64) {
     db.execute_batch("COMMIT").unwrap();
 }
 
-/// Well distributed numbers below `limit`, the same in each run.
+/// Maps `number` to an evenly distributed, reproducible index below `limit`.
 fn spread(number: u64, limit: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15) % limit
 }
 
+/// Formats the p50 and p99 latencies in microseconds.
 fn percentiles(mut taken: Vec<Duration>) -> String {
     taken.sort_unstable();
     let microseconds = |percent: usize| {

@@ -1,4 +1,5 @@
-//! Runs the conformance suite, the tests that every backend must pass, on SQLite and in memory.
+//! Runs the conformance suites from `strongroom_store_testkit`, which every storage backend must
+//! pass, against the SQLite and in-memory logs.
 
 use strongroom_store::{LogLocation, SqliteLog, StoreOptions};
 use strongroom_store_testkit::MemoryLog;
@@ -39,7 +40,8 @@ async fn sqlite_is_durable() {
     durable_suite(async |name: &str| SqliteLog::open(directory.path().join(name)).unwrap()).await;
 }
 
-/// Only PostgreSQL keeps them beside the log.
+/// Only PostgreSQL keeps the key-value store in the log's database. Other backends use a separate
+/// file.
 #[tokio::test]
 async fn key_values_of_a_log_elsewhere_are_in_a_file() {
     let directory = tempfile::tempdir().unwrap();

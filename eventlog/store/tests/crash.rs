@@ -1,9 +1,9 @@
-//! Kills a writer at random moments, in `make test-all` two hundred times. Every acknowledged
-//! append must be in the log once, and the log must be valid. The writer is a separate process,
-//! which gets SIGKILL.
+//! Crash test for the SQLite log: sends SIGKILL to a writer process at random moments, two hundred
+//! times in `make test-all`. The log must stay valid and contain every acknowledged append exactly
+//! once.
 //!
-//! A failure prints the seed of the moments. `STRONGROOM_SEED=n` sets another one. The kernel's
-//! behavior at such a moment can't be repeated.
+//! A failure prints the seed that chose the moments, and `STRONGROOM_SEED=n` overrides it. The seed
+//! does not control the kernel's scheduling, so a failure may not reproduce.
 
 #![allow(
     clippy::unwrap_used,
@@ -31,16 +31,17 @@ use strongroom_store_testkit::{
     BlockingAudit as _, BlockingLog as _, Shared, TreeTables, count_outcomes, request, requested,
 };
 
+/// Environment variable that passes the log's path to the writer process.
 const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";
-/// The tasks of the writing process that append at the same time.
+/// The number of concurrent tasks in the writer process.
 const WRITERS: u64 = 16;
-/// After so many rounds a new log is used, because each round verifies the whole log.
+/// Kills per log. Rounds verify the whole log, so starting a new one bounds their cost.
 const ROUNDS_OF_A_LOG: u64 = 25;
 
-/// Writer, number and position of acknowledged requests.
+/// Acknowledged requests as `(writer, request number, log position)`.
 type Acknowledged = BTreeSet<(u64, u64, u64)>;
 
-/// The process that is killed. As a test it does nothing.
+/// Entry point of the child process that gets killed. Does nothing when run as an ordinary test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writer_process() {
     let Ok(path) = std::env::var(LOG) else { return };
@@ -55,29 +56,32 @@ fn caller(writer: u64) -> String {
     format!("writer:{writer}")
 }
 
-/// Makes one request after the other forever, and prints each acknowledged position.
+/// Appends numbered requests forever, resuming after the last stored one, and prints each
+/// acknowledgement.
 async fn write(log: Arc<Shared>, number: u64) {
     let caller = caller(number);
     let first = count_outcomes(&*log.log, &caller).await.unwrap();
     if let Some(last) = first.checked_sub(1) {
-        // If the previous process died before the response, this repeats its request.
+        // Retry the last stored request, as a caller would if the previous process died before
+        // responding.
         let again = log.log.append(request(Head::EMPTY, &caller, last)).await;
         assert!(matches!(again, Err(AppendError::KeyUsed(_))), "{again:?}");
     }
     for next in first.. {
         let appended = log.append(|head| request(head, &caller, next)).await.unwrap();
         let position = appended.head.position;
-        // One write call, so that a line is complete or missing.
+        // A single write, so that a kill cannot leave a partial line.
         let line = format!("acknowledged {number} {next} {position}\n");
         std::io::stdout().lock().write_all(line.as_bytes()).unwrap();
     }
 }
 
+/// When to kill the writer process.
 #[derive(Debug)]
 enum Moment {
     /// After this number of acknowledged appends.
     Acknowledged(u64),
-    /// This long after its start. The writer may not have opened the log yet.
+    /// This long after it was spawned, possibly before it has opened the log.
     After(Duration),
 }
 
@@ -91,6 +95,7 @@ impl Moment {
     }
 }
 
+/// Re-executes this test binary as [`writer_process`]. Returns the child and its acknowledgements.
 fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "writer_process", "--nocapture"])
@@ -113,7 +118,8 @@ fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
     (child, responses)
 }
 
-/// Returns what was acknowledged until the kill, including lines that are still in the pipe.
+/// Runs a writer and kills it at `moment`. Returns its acknowledgements, including those still in
+/// the pipe.
 fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
     let (mut child, responses) = start(path);
     let mut acknowledged = Vec::new();
@@ -121,7 +127,7 @@ fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
         Moment::After(delay) => std::thread::sleep(*delay),
         Moment::Acknowledged(enough) => {
             for _ in 0..*enough {
-                acknowledged.push(responses.recv().expect("the writer ended by itself"));
+                acknowledged.push(responses.recv().expect("the writer exited early"));
             }
         }
     }
@@ -131,6 +137,7 @@ fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
     acknowledged
 }
 
+/// Asserts that the stored Merkle tree matches the stored entries.
 fn check_tree(path: &Path) -> rusqlite::Result<()> {
     let db = strongroom_store::open_read_only(path).unwrap();
     let mut tiles = db.prepare("SELECT number, hashes FROM leaf_tiles ORDER BY 1")?;
@@ -147,7 +154,8 @@ fn check_tree(path: &Path) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Checks that every acknowledged append is in a valid log exactly once.
+/// Asserts that the log is valid and contains every acknowledged append exactly once, and that each
+/// entry has its stored idempotent response.
 fn check(path: &Path, acknowledged: &Acknowledged) {
     let mut audit = SqliteAudit::open_read_only(path).unwrap();
     let head = audit.verify_all().unwrap();
@@ -176,8 +184,8 @@ fn check(path: &Path, acknowledged: &Acknowledged) {
     }
 }
 
-/// Repeats requests whose response was lost. They get the stored response, or are made now, but never
-/// twice.
+/// Retries each writer's last acknowledged request and the next one, which may have been in flight.
+/// Each must return its stored response or be applied now, but never twice.
 fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
     let log = SqliteLog::open(path).unwrap();
     assert_eq!(log.verify_all().unwrap(), log.head());
@@ -222,7 +230,7 @@ fn survives_kills(seed: u64) {
     let mut random = Random::new(seed);
     let mut total = 0;
     let mut early = 0;
-    // Two tests run this at the same time.
+    // Two tests call this concurrently, with different seeds.
     let logs = repetitions::part_or_all(1, 4);
     for log in 0..logs {
         let directory = tempfile::tempdir().unwrap();
@@ -237,7 +245,8 @@ fn survives_kills(seed: u64) {
             for response in responses {
                 assert!(acknowledged.insert(response), "{response:?} was acknowledged twice");
             }
-            // After the other kills, the next writer is the first to open the log.
+            // Skip about a quarter of the checks, so that the next writer performs the crash
+            // recovery itself.
             if random.index(4) != 0 && path.exists() {
                 repeat_requests(&path, &mut acknowledged);
                 check(&path, &acknowledged);

@@ -1,4 +1,6 @@
-//! The part of the conformance suite about copying a log.
+//! Conformance tests for [`copy`], run by [`suite`](crate::suite).
+//!
+//! The source is always a [`MemoryLog`]; the destination is an empty log of the backend under test.
 
 use strongroom_eventlog::Position;
 use strongroom_eventlog::export::RawEntry;
@@ -9,8 +11,9 @@ use strongroom_store::copy::{CopyError, copy};
 use strongroom_store::{Append, AppendError};
 use strongroom_store::{AppendLog, RawLog, RawRow, ReadLog};
 
-/// A log with everything that must be copied: appends without a key, with one entry and with many,
-/// requests, and refusals. A copy appends 512 entries at once, so 700 and 600 take several batches.
+/// Builds a source log of 1,304 entries that covers every kind of append: with and without an
+/// idempotency key, with one entry and with many, and a refusal (a stored outcome without entries).
+/// `copy` appends 512 entries at a time, so the runs of 700 and 600 each span a batch boundary.
 async fn source() -> MemoryLog {
     let log = MemoryLog::default();
     let append = async |texts: &[&str]| {
@@ -32,6 +35,7 @@ async fn source() -> MemoryLog {
     log
 }
 
+/// Idempotency outcomes are copied too, a second copy is a no-op, and the result accepts appends.
 pub(super) async fn a_log_is_copied_byte_for_byte_with_its_responses(log: &impl AppendLog) {
     let mut source = source().await;
     let copied = copy(&mut source, log, |_| ()).await.unwrap();
@@ -54,6 +58,7 @@ pub(super) async fn a_log_is_copied_byte_for_byte_with_its_responses(log: &impl 
 
 pub(super) async fn an_interrupted_copy_can_be_continued(log: &impl AppendLog) {
     let mut source = source().await;
+    // Simulate a copy that stopped after the first entry.
     log.append(copied_append(&mut source, 0, 1).await).await.unwrap();
     let copied = copy(&mut source, log, |_| ()).await.unwrap();
     assert_eq!(copied.entries, 1303);
@@ -71,7 +76,7 @@ pub(super) async fn another_log_is_not_written_over(log: &impl AppendLog) {
     assert_eq!(log.head(), before);
 }
 
-/// Some entries of a log, as a copy appends them.
+/// Builds the append that `copy` would make for up to `limit` entries after position `after`.
 async fn copied_append(source: &mut MemoryLog, after: i64, limit: usize) -> Append {
     let rows = source.raw_after(after, limit).await.unwrap().into_iter();
     let entries = rows.map(|RawRow { entry, payload, .. }| RawEntry { entry, payload });
@@ -88,7 +93,7 @@ pub(super) async fn entries_that_do_not_follow_one_another_are_refused(log: &imp
     assert_eq!(log.head().position, Position::START);
     log.append(three).await.unwrap();
     assert_eq!(log.head().position, position(3));
-    // Somebody else writes to the log, or the caller copied to the wrong one.
+    // Entries that don't extend the head, as with a second writer or the wrong destination log.
     let foreign = copied_append(&mut source, 10, 1).await;
     assert!(log.append(foreign).await.is_err());
     assert_eq!(log.head().position, position(3));

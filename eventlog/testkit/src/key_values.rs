@@ -1,11 +1,15 @@
-//! The tests of [`KeyValues`], for each database. Several servers share one table, so writers on two
-//! connections also compete for the same value.
+//! Conformance tests for [`KeyValues`], a key-value table with optimistic concurrency control. Each
+//! database backend runs them. Several servers can share one table, so the tests also race writers
+//! on two connections.
 
 use std::sync::Arc;
 
 use strongroom_store::{Change, KeyValues, StoredValue};
 
-/// `open` opens the same table each time. The suite leaves some values in it.
+/// Runs all tests of [`KeyValues`].
+///
+/// `open` must return a connection to the same table on every call. The suite clears the table
+/// first, and leaves some values behind.
 pub async fn key_values_suite(open: impl AsyncFn() -> Arc<dyn KeyValues>) {
     let values = open().await;
     let other = open().await;
@@ -28,6 +32,7 @@ async fn stored(values: &dyn KeyValues, key: &str) -> StoredValue {
     values.get(key).await.unwrap().unwrap()
 }
 
+/// Prefixes match exactly and case-sensitively, and writes are visible on the other connection.
 async fn values_are_found_by_key_and_by_prefix(values: &dyn KeyValues, other: &dyn KeyValues) {
     let keys = ["user/ada", "user/", "user/züge", "user", "user0", "User/ada"];
     let changes = keys.iter().map(|key| create(key, key)).collect();
@@ -46,20 +51,23 @@ async fn all_changes_are_made_or_none(values: &dyn KeyValues) {
     let replace = |stored: &StoredValue| Change::replace(stored, b"2".to_vec());
     assert!(values.write(vec![replace(&b), Change::keep(&a)]).await.unwrap());
     assert_eq!(stored(values, "a").await, a, "keeping a value doesn't change its version");
-    // Each time the second change fails, because `b` isn't as it was read.
+    // In each batch the change to `b` conflicts with its current version, so nothing is applied.
     for change in [replace(&b), Change::delete(&b), Change::keep(&b), create("b", "3")] {
         let changes = vec![replace(&a), create("c", "1"), change];
         assert!(!values.write(changes).await.unwrap());
         assert_eq!((stored(values, "a").await, values.get("c").await.unwrap()), (a.clone(), None));
         assert_eq!(stored(values, "b").await.value, b"2");
     }
-    // A value that was created again is another one.
+    // A deleted and recreated value has a new version, even with the same content (no ABA problem).
     assert!(values.write(vec![Change::delete(&a)]).await.unwrap());
     assert!(values.write(vec![create("a", "1")]).await.unwrap());
     assert!(!values.write(vec![replace(&a)]).await.unwrap());
+    // Changing one key twice in a batch is an error, not a conflict.
     assert!(values.write(vec![create("d", "1"), create("d", "2")]).await.is_err());
 }
 
+/// Races 20 writers to create, replace and delete one key. Each batch also creates a `winner/`
+/// marker, which shows that the losers' batches had no effect.
 async fn one_of_many_writers_of_a_value_wins(
     values: &Arc<dyn KeyValues>,
     other: &Arc<dyn KeyValues>,

@@ -1,8 +1,11 @@
-//! Code for tests that need a log: entries to append, [`MemoryLog`], checks of whole logs, and the conformance suite, which
-//! every backend must pass.
+//! Test support for the event log: entry builders, the in-memory [`MemoryLog`], whole-log
+//! verification, and the conformance suite that every storage backend must pass.
 //!
-//! A backend's test calls [`suite`] with a function that creates an empty log. A backend whose logs
-//! are durable also calls [`durable_suite`].
+//! A backend's test calls [`suite`] with a function that creates an empty log. A persistent backend
+//! also calls [`durable_suite`].
+//!
+//! The *head* is the position and leaf hash of a log's last entry. An *outcome* is the response
+//! stored under a caller's idempotency key, which is replayed if the request is retried.
 
 #![allow(clippy::unwrap_used, reason = "this is test code that other crates' tests call")]
 #![allow(clippy::indexing_slicing, reason = "this is test code: a missing record is a broken rule")]
@@ -40,7 +43,7 @@ pub use tree::{
 };
 pub use whole_log::{BlockingAudit, BlockingLog, TreeTables, audit_all, verify_all};
 
-/// Runs each test on a new, empty log.
+/// Runs the conformance suite. `fresh` must return a new, empty log on every call.
 pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
     an_empty_log_is_empty(&fresh().await).await;
     entries_verify_from_the_first_on(&fresh().await).await;
@@ -64,19 +67,21 @@ pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
     tiles_beyond_the_head_are_refused(&fresh().await).await;
 }
 
-/// Runs the tests that close and reopen a log. `open` opens the log with a name, or creates it. It
-/// isn't called while the same log is open.
+/// Runs the conformance tests that close and reopen a log.
+///
+/// `open` opens the log with the given name, creating it if needed. It is never called for a log
+/// that is still open.
 pub async fn durable_suite<L: AppendLog>(open: impl AsyncFn(&str) -> L) {
     a_reopened_log_continues_unchanged(&open).await;
     a_reopened_empty_log_is_empty(&open).await;
 }
 
-/// An append of one entry for each text, after the entry `head`.
+/// Builds an append that extends `head` with one entry per string.
 pub fn append_after(head: Head, texts: &[&str]) -> Append {
     append_payloads(head, texts.iter().map(|text| format!(r#"[{{"test":"{text}"}}]"#).into_bytes()))
 }
 
-/// An append of one entry for each payload, after the entry `head`.
+/// Builds an append that extends `head` with one entry per raw payload.
 pub fn append_payloads(head: Head, payloads: impl IntoIterator<Item = Vec<u8>>) -> Append {
     let mut prev = head;
     let entries = payloads.into_iter().map(|payload| {
@@ -87,37 +92,37 @@ pub fn append_payloads(head: Head, payloads: impl IntoIterator<Item = Vec<u8>>) 
     Append { entries: entries.collect(), idempotency: None }
 }
 
-/// An entry with this payload, after the entry `prev`.
+/// Builds the entry that follows `prev`, with a deterministic timestamp.
 pub fn entry_after(prev: Head, payload: Vec<u8>) -> RawEntry {
     let position = prev.position.next().unwrap();
     let entry = EntryRef {
         position,
         time: Timestamp::from_micros(1_795_367_880_000_000 + position.get()),
         actor: "user:test",
-        // Tests also need payloads that no log accepts.
+        // Tests also need entries with malformed payloads, which have no root.
         payload_root: Payload::parse(&payload).map_or(Digest::ZERO, |payload| payload.root()),
         prev: prev.leaf,
     };
     RawEntry { entry: entry.encode().unwrap(), payload }
 }
 
-/// A payload with this number of bytes.
+/// Builds a well-formed payload that is exactly `bytes` long.
 pub fn long_payload(bytes: usize) -> Vec<u8> {
     format!(r#"[{{"test":"{}"}}]"#, "x".repeat(bytes - r#"[{"test":""}]"#.len())).into_bytes()
 }
 
-/// The log's head after this entry.
+/// Returns the head of a log that ends with this entry.
 fn head_at(pair: &RawEntry) -> Head {
     let position = EntryRef::parse(&pair.entry).unwrap().position;
     Head { position, leaf: leaf_hash(&pair.entry) }
 }
 
-/// The log's head after this append.
+/// Returns the head that a log has after this append, which must not be empty.
 pub fn end_of(append: &Append) -> Head {
     head_at(append.entries.last().unwrap())
 }
 
-/// Adds an idempotency key, the hash of a request's body, and the stored response.
+/// Adds an idempotency record for the caller `tester`: key, request body hash and outcome.
 fn keyed(append: Append, key: &str, body: &[u8], outcome: &[u8]) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),
@@ -128,7 +133,7 @@ fn keyed(append: Append, key: &str, body: &[u8], outcome: &[u8]) -> Append {
     Append { idempotency: Some(idempotency), ..append }
 }
 
-/// Request `number` of a caller, with an idempotency key. Its only entry follows `head`.
+/// Builds a single-entry append that extends `head`, with `number` as the caller's idempotency key.
 pub fn request(head: Head, caller: &str, number: u64) -> Append {
     let append = append_after(head, &[&format!("{caller} {number}")]);
     let mut request = keyed(append, &number.to_string(), b"body", number.to_string().as_bytes());
@@ -138,14 +143,14 @@ pub fn request(head: Head, caller: &str, number: u64) -> Append {
     request
 }
 
-/// The caller and the number of a [`request`], from its entry's payload.
+/// Parses the caller and number back out of the payload of a [`request`].
 pub fn requested(payload: &[u8]) -> (String, u64) {
     let payload = String::from_utf8(payload.to_vec()).unwrap();
     let (caller, number) = payload.split('"').nth(3).unwrap().split_once(' ').unwrap();
     (caller.to_owned(), number.parse().unwrap())
 }
 
-/// How many requests of a caller got a response.
+/// Counts the caller's consecutive [`request`]s, from number 0, that have a stored outcome.
 pub async fn count_outcomes(log: &(impl ReadLog + ?Sized), caller: &str) -> Result<u64, ReadError> {
     let mut number = 0;
     while log.outcome(caller, &number.to_string()).await?.is_some() {
@@ -154,19 +159,23 @@ pub async fn count_outcomes(log: &(impl ReadLog + ?Sized), caller: &str) -> Resu
     Ok(number)
 }
 
-/// A log to which many tasks append without waiting for each other, as those of a server do.
+/// Lets many tasks pipeline appends to one log, as a server's tasks do, by tracking the head of the
+/// last append submitted.
 pub struct Shared {
+    /// The underlying log.
     pub log: Arc<dyn AppendLog>,
     head: Mutex<Head>,
 }
 
 impl Shared {
+    /// Wraps `log`, starting from its current head.
     pub fn new(log: Arc<dyn AppendLog>) -> Self {
         let head = Mutex::new(log.head());
         Self { log, head }
     }
 
-    /// Starts the append that `make` returns for the last entry, durable or not.
+    /// Submits the append that `make` builds on the last submitted head, which may not be durable
+    /// yet.
     pub fn append(
         &self,
         make: impl FnOnce(Head) -> Append,
@@ -194,7 +203,7 @@ async fn read_all(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
     }
 }
 
-/// Reads and verifies the whole log, and checks that it contains the head.
+/// Reads all records, verifies their hash chain, and asserts that the chain includes the head.
 pub async fn verify(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
     let head = log.head();
     let records = read_all(log).await;
@@ -202,13 +211,14 @@ pub async fn verify(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
     let mut has_head = chain.head() == head;
     for record in &records {
         let entry = chain.extend(&record.bytes, &record.payload).unwrap();
-        assert_eq!(entry.to_entry(), record.entry, "a record's entry is what its bytes say");
+        assert_eq!(entry.to_entry(), record.entry, "the parsed entry must match its bytes");
         has_head |= chain.head() == head;
     }
     assert!(has_head, "the head {head:?} is in the log");
     records
 }
 
+/// A new log has the empty head, no entries and no outcomes.
 pub async fn an_empty_log_is_empty(log: &impl AppendLog) {
     assert_eq!(log.head(), Head::EMPTY);
     assert_eq!(log.read_from(Position::START, 10).await.unwrap(), []);
@@ -216,6 +226,7 @@ pub async fn an_empty_log_is_empty(log: &impl AppendLog) {
     assert_eq!(log.outcome("nobody", "nothing").await.unwrap(), None);
 }
 
+/// Each append advances the head by the time it is acknowledged, and is stored byte for byte.
 pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
     let mut last = Append::default();
     for number in 1..=5 {
@@ -231,6 +242,7 @@ pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
     assert_eq!(last.entries, [stored], "entries are stored as they are");
 }
 
+/// A multi-entry append stores all its entries and moves the head to the last one.
 pub async fn an_append_of_several_entries_is_atomic(log: &impl AppendLog) {
     let append = append_after(log.head(), &["a", "b", "c"]);
     let head = end_of(&append);
@@ -239,7 +251,8 @@ pub async fn an_append_of_several_entries_is_atomic(log: &impl AppendLog) {
     assert_eq!(verify(log).await.len(), 3);
 }
 
-/// Otherwise a second writer could append what it decided on an older state.
+/// An append must extend the current head. Otherwise a second writer could commit a decision that
+/// it made on stale state.
 pub async fn an_append_that_does_not_follow_the_last_entry_is_a_conflict(log: &impl AppendLog) {
     let first = append_after(log.head(), &["a"]);
     let head = end_of(&first);
@@ -255,13 +268,13 @@ pub async fn an_append_that_does_not_follow_the_last_entry_is_a_conflict(log: &i
     log.append(append_after(head, &["b"])).await.unwrap();
 }
 
-/// The response stays the same after the log has grown.
+/// A retry with the same idempotency key gets the stored outcome, even after the log has grown.
 pub async fn a_repeated_request_gets_the_first_response(log: &impl AppendLog) {
     let request = || keyed(append_after(Head::EMPTY, &["a"]), "k", b"body", b"\x00 response\n");
     let first = log.append(request()).await.unwrap();
     log.append(append_after(log.head(), &["b"])).await.unwrap();
     let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
-        panic!("a repeated request gets a response from what is stored");
+        panic!("a repeated request must get the stored outcome");
     };
     assert_eq!(stored.outcome, b"\x00 response\n");
     assert_eq!(stored.position, Some(first.head.position));
@@ -269,18 +282,20 @@ pub async fn a_repeated_request_gets_the_first_response(log: &impl AppendLog) {
     assert_eq!(verify(log).await.len(), 2);
 }
 
+/// A refused request stores its outcome for retries, but adds no entry.
 pub async fn a_refusal_is_kept_without_entries(log: &impl AppendLog) {
     let request = || keyed(Append::default(), "k", b"body", b"refused");
     let kept = log.append(request()).await.unwrap();
     assert_eq!(kept.head, log.head());
     let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
-        panic!("a repeated refusal gets a response from what is stored");
+        panic!("a repeated refusal must get the stored outcome");
     };
     assert_eq!((stored.outcome.as_slice(), stored.position), (b"refused".as_slice(), None));
     assert_eq!(verify(log).await, []);
 }
 
-/// Another caller can use the same key.
+/// An idempotency key is bound to its request body. Keys are scoped by caller, so another caller
+/// can use the same one.
 pub async fn a_key_with_another_body_is_refused(log: &impl AppendLog) {
     log.append(keyed(append_after(log.head(), &["a"]), "k", b"body", b"one")).await.unwrap();
     let mut other = keyed(append_after(log.head(), &["b"]), "k", b"other", b"two");
@@ -293,7 +308,7 @@ pub async fn a_key_with_another_body_is_refused(log: &impl AppendLog) {
     assert_eq!(verify(log).await.len(), 2);
 }
 
-/// So the caller can try again with the same key.
+/// A failed append stores no outcome, so the caller can retry with the same idempotency key.
 pub async fn a_failed_append_uses_no_key(log: &impl AppendLog) {
     let ahead = end_of(&append_after(log.head(), &["a"]));
     let refused = log.append(keyed(append_after(ahead, &["b"]), "k", b"body", b"one")).await;
@@ -302,6 +317,8 @@ pub async fn a_failed_append_uses_no_key(log: &impl AppendLog) {
     log.append(keyed(append_after(log.head(), &["a"]), "k", b"body", b"one")).await.unwrap();
 }
 
+/// Empty, oversized, tampered and misordered appends are rejected, as are an empty idempotency key
+/// and a key on more than one entry.
 pub async fn an_append_that_no_log_accepts_is_invalid(log: &impl AppendLog) {
     let payload = |payload: &[u8]| append_payloads(Head::EMPTY, [payload.to_vec()]);
     let mut altered = append_after(Head::EMPTY, &["a"]);
@@ -330,6 +347,7 @@ pub async fn an_append_that_no_log_accepts_is_invalid(log: &impl AppendLog) {
     assert_eq!(verify(log).await, []);
 }
 
+/// Paged reads return each entry exactly once, even where a page boundary splits an append.
 pub async fn pages_join_without_a_gap(log: &impl AppendLog) {
     for _ in 0..9 {
         log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
@@ -342,6 +360,7 @@ pub async fn pages_join_without_a_gap(log: &impl AppendLog) {
     assert_eq!(log.read_from(position(19), 7).await.unwrap(), []);
 }
 
+/// Of 32 concurrent appends on the same head, exactly one succeeds and the others conflict.
 pub async fn one_of_many_writers_wins(log: &impl AppendLog) {
     let racing: Vec<_> = (0..32).map(|_| log.append(append_after(Head::EMPTY, &["a"]))).collect();
     let mut won = 0;
@@ -349,14 +368,15 @@ pub async fn one_of_many_writers_wins(log: &impl AppendLog) {
         match append.await {
             Ok(_) => won += 1,
             Err(AppendError::Conflict { .. }) => {}
-            Err(other) => panic!("a writer that lost gets a conflict, not: {other}"),
+            Err(other) => panic!("a losing writer must get a conflict, but got: {other}"),
         }
     }
     assert_eq!(won, 1);
     assert_eq!(verify(log).await.len(), 1);
 }
 
-/// Many decisions then share one commit.
+/// An append may build on one that is not yet acknowledged, which allows group commit. The stale
+/// appends interleaved here fail without affecting the others.
 pub async fn a_writer_need_not_wait_for_its_last_append(log: &impl AppendLog) {
     let mut head = log.head();
     let mut running = Vec::new();
@@ -373,6 +393,7 @@ pub async fn a_writer_need_not_wait_for_its_last_append(log: &impl AppendLog) {
     assert_eq!(verify(log).await.len(), 64);
 }
 
+/// A subscription first catches up from its start position, then follows new appends.
 pub async fn a_subscription_returns_old_and_new_entries(log: &impl AppendLog) {
     log.append(append_after(log.head(), &["a", "b", "c"])).await.unwrap();
     let mut subscription = log.subscribe(position(2));
@@ -393,6 +414,7 @@ pub async fn a_subscription_returns_old_and_new_entries(log: &impl AppendLog) {
     assert_eq!(subscription.position(), position(6));
 }
 
+/// An append is submitted when it is called, so dropping its future does not cancel it.
 pub async fn an_append_is_made_even_if_its_caller_stops_waiting(log: &impl AppendLog) {
     let first = append_after(log.head(), &["a"]);
     let head = end_of(&first);
@@ -401,7 +423,7 @@ pub async fn an_append_is_made_even_if_its_caller_stops_waiting(log: &impl Appen
     assert_eq!(verify(log).await.len(), 2);
 }
 
-/// Compiles only if the traits can be used as `dyn`.
+/// Boxes a log as a trait object. Compiles only while [`AppendLog`] is dyn-compatible.
 pub fn as_object<L: AppendLog + 'static>(log: L) -> Arc<dyn AppendLog> {
     Arc::new(log)
 }

@@ -1,5 +1,8 @@
-//! A log in memory, for tests. It passes the same conformance suite as the durable ones. Like them it only
-//! stores: `tip.rs` decides whether an append is accepted, and `tree.rs` computes the hashes of the Merkle tree.
+//! An in-memory log backend for tests, which passes the same conformance suite as the persistent
+//! ones.
+//!
+//! Like them, it only provides storage. The store crate's [`Tip`] decides whether an append extends
+//! the head, and its [`Tree`] computes the Merkle tree hashes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,10 +19,11 @@ use strongroom_store::{AppendLog, BoxFuture, ReadLog};
 use strongroom_store::{PAGE_LIMIT, ReadError, Record};
 use strongroom_store::{RawLog, RawOutcome, RawRow};
 
-/// Clones share the same log.
+/// An event log held in memory. Clones share the same log.
 #[derive(Clone)]
 pub struct MemoryLog {
     state: Arc<Mutex<State>>,
+    /// Publishes each new head to subscriptions.
     heads: Arc<watch::Sender<Head>>,
 }
 
@@ -28,13 +32,14 @@ struct State {
     contents: Contents,
 }
 
+/// The equivalent of a persistent backend's tables.
 #[derive(Default)]
 struct Contents {
     entries: Vec<RawEntry>,
-    /// By caller and idempotency key.
+    /// Stored responses, keyed by caller and idempotency key.
     outcomes: BTreeMap<(String, String), StoredOutcome>,
 
-    /// By level and index.
+    /// Hashes of complete Merkle subtrees, keyed by level and index.
     subtrees: BTreeMap<(u8, u64), Digest>,
 }
 
@@ -47,10 +52,13 @@ impl Default for MemoryLog {
 }
 
 impl MemoryLog {
+    /// Runs `work` with the state locked.
     fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         work(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Applies an append and publishes the new head under one lock, so heads are published in
+    /// order.
     fn append_now(&self, checked: CheckedAppend) -> Result<Appended, AppendError> {
         self.with(|state| {
             let appended = state.append(checked)?;
@@ -103,6 +111,7 @@ impl Contents {
         Ok(page)
     }
 
+    /// Returns the hashes of a Merkle tree tile. Leaf hashes are recomputed from the entries.
     fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, ReadError> {
         let size = u64::try_from(self.entries.len()).unwrap_or(u64::MAX);
         let durable = Position::new(size).unwrap_or(Position::START);

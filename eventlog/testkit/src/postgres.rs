@@ -1,7 +1,9 @@
-//! A temporary PostgreSQL server for tests, from Debian's packages (`scripts/install`). It listens
-//! only on a Unix socket, and ends with its owner even if that is killed.
+//! A temporary PostgreSQL server for tests, using the Debian packages that `scripts/install`
+//! installs. It listens only on a Unix socket, and is cleaned up even if the test process is
+//! killed.
 //!
-//! `tests/postgres-es` is a separate workspace and includes this file by path, so it may use only `tempfile`.
+//! `tests/postgres-es` is a separate workspace that includes this file by path, so `tempfile` is
+//! the only dependency allowed here.
 
 #![allow(
     clippy::unwrap_used,
@@ -26,8 +28,9 @@ const READY_WITHIN: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(20);
 const DEFAULT_PORT: u16 = 5432;
 
-/// A shell script that waits until its input closes, which happens when its owner ends. Then it
-/// stops the server and removes the directory. It ignores the signals of a terminal.
+/// A watchdog script that blocks until its stdin closes, which happens when the [`Cluster`] is
+/// dropped or the test process dies. It then stops the server and removes the directory `$1`. It
+/// ignores terminal signals, so that it still cleans up after Ctrl-C.
 const KEEPER: &str = r#"trap '' HUP INT TERM
 read -r _
 pid=$(head -n 1 "$1/data/postmaster.pid" 2>/dev/null)
@@ -41,11 +44,14 @@ rm -rf "$1""#;
 #[derive(Debug)]
 pub struct Cluster {
     directory: PathBuf,
-    /// It is also in the name of the Unix socket.
+    /// Also part of the Unix socket's file name.
     port: u16,
+    /// The directory that contains the PostgreSQL binaries.
     programs: PathBuf,
+    /// The OS user that runs the server, if the tests run as root.
     user: Option<String>,
     keeper: Child,
+    /// Counter for unique database names.
     databases: AtomicU32,
 }
 
@@ -74,11 +80,12 @@ impl Cluster {
         cluster
     }
 
-    /// Creates only the directory, for a server that something else starts.
+    /// Creates only the directory and its watchdog, for a server that another tool (Patroni)
+    /// starts.
     pub fn empty(port: u16) -> Self {
         let programs = programs();
         let directory = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
-        // The shell script removes the directory, even if this program is killed.
+        // The watchdog removes the directory instead, which also works if this process is killed.
         let directory = directory.keep();
         let keeper = Command::new("sh")
             .args(["-c", KEEPER, "keeper"])
@@ -98,19 +105,20 @@ impl Cluster {
         fs::write(self.data().join("postgresql.auto.conf"), settings).unwrap();
     }
 
-    /// Creates an empty database and returns its URL, with a superuser's login.
+    /// Creates an empty database and returns its URL, which logs in as the superuser.
     pub fn database(&self) -> String {
         let name = format!("log{}", self.databases.fetch_add(1, Ordering::Relaxed));
         self.sql("postgres", &format!("CREATE DATABASE {name}"));
         self.url("postgres", &name)
     }
 
+    /// Returns the URL that connects to `database` as the role `login`, over the Unix socket.
     pub fn url(&self, login: &str, database: &str) -> String {
         let socket = self.directory.display().to_string().replace('/', "%2F");
         format!("postgres://{login}@{socket}/{database}")
     }
 
-    /// The directory with the server's Unix socket.
+    /// Returns the directory that contains the server's Unix socket.
     pub fn socket(&self) -> &Path {
         &self.directory
     }
@@ -120,7 +128,8 @@ impl Cluster {
         self.try_sql("postgres", database, sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// Like [`Cluster::sql`], but as another login. Returns the server's message if it fails.
+    /// Like [`Cluster::sql`], but runs as the role `login`, and returns the error message on
+    /// failure.
     pub fn try_sql(&self, login: &str, database: &str, sql: &str) -> Result<String, String> {
         let output = Command::new(self.programs.join("psql"))
             .args(["-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-h"])
@@ -132,7 +141,7 @@ impl Cluster {
         if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
     }
 
-    /// Runs a PostgreSQL program such as `pg_dump` on this server and returns its output.
+    /// Runs a PostgreSQL client such as `pg_dump` against this server and returns its stdout.
     pub fn program(&self, name: &str, arguments: &[&str]) -> Vec<u8> {
         let output = Command::new(self.programs.join(name))
             .env("PGHOST", &self.directory)
@@ -144,9 +153,10 @@ impl Cluster {
         output.stdout
     }
 
-    /// Kills all processes of the server at once, like a power cut.
+    /// Crashes the server by sending SIGKILL to all its processes at once, and waits for them to
+    /// die.
     pub fn kill(&self) {
-        let pid = self.server().expect("a server that runs");
+        let pid = self.server().expect("the server is not running");
         let children = children_of(pid);
         signal("KILL", &[&[pid], children.as_slice()].concat());
         for process in [&[pid], children.as_slice()].concat() {
@@ -154,15 +164,15 @@ impl Cluster {
                 std::thread::sleep(POLL);
             }
         }
-        // Stale lock files are removed. A killed process may still be a zombie, and PostgreSQL
-        // would take its id for a running server.
+        // Remove the stale lock files: a killed process may linger as a zombie, and PostgreSQL
+        // would mistake its PID for a running server.
         let socket_lock = self.directory.join(format!(".s.PGSQL.{}.lock", self.port));
         for lock in [self.data().join("postmaster.pid"), socket_lock] {
             fs::remove_file(lock).unwrap();
         }
     }
 
-    /// Starts the server again after [`Cluster::kill`].
+    /// Starts the server, for example after [`Cluster::kill`], and waits until it accepts queries.
     pub fn restart(&self) {
         self.run("pg_ctl", |command| {
             command.args(["start", "--wait", "--silent", "--pgdata"]).arg(self.data());
@@ -175,16 +185,19 @@ impl Cluster {
         }
     }
 
+    /// Returns the data directory (`PGDATA`).
     pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
 
+    /// Returns the postmaster's PID, from its lock file.
     fn server(&self) -> Option<u32> {
         let text = fs::read_to_string(self.data().join("postmaster.pid")).ok()?;
         text.lines().next()?.trim().parse().ok()
     }
 
-    /// A command that runs as the directory's owner, because PostgreSQL's programs refuse to run as root.
+    /// Builds a command that runs as the directory's owner, because PostgreSQL refuses to run as
+    /// root.
     pub fn as_owner(&self, program: &Path) -> Command {
         let Some(user) = &self.user else { return Command::new(program) };
         let mut command = Command::new("setpriv");
@@ -193,13 +206,14 @@ impl Cluster {
         command
     }
 
+    /// Runs a PostgreSQL binary as the directory's owner. Panics with the server log if it fails.
     fn run(&self, name: &str, arguments: impl FnOnce(&mut Command)) {
         let program = self.programs.join(name);
         let mut command = self.as_owner(&program);
         arguments(&mut command);
         let output = self.directory.join(format!("{name}.out"));
         let out = fs::File::create(&output).unwrap();
-        // The server that `pg_ctl` starts would keep our pipes open.
+        // Output goes to a file, because the server that `pg_ctl` starts would keep a pipe open.
         command.current_dir(&self.directory).env("LC_ALL", "C").stdin(Stdio::null());
         command.stdout(out.try_clone().unwrap()).stderr(out).process_group(0);
         let status = command.status().unwrap();
@@ -211,20 +225,22 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // Closing the watchdog's stdin triggers the cleanup.
         drop(self.keeper.stdin.take());
         let _ = self.keeper.wait();
     }
 }
 
-/// Sends a signal (`KILL`, `STOP`, `CONT`) to processes, and ignores those that have ended.
+/// Sends a signal (`KILL`, `STOP`, `CONT`) to processes, ignoring those that have already exited.
 pub fn signal(name: &str, processes: &[u32]) {
-    // The shell sends it: std can only kill, and this workspace forbids unsafe code.
+    // Use the shell, because std can only send SIGKILL and this workspace forbids unsafe code.
     let list: Vec<String> = processes.iter().map(ToString::to_string).collect();
     let script = format!("kill -s {name} {} 2>/dev/null || true", list.join(" "));
     assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
 }
 
-/// The directory with the programs of the newest installed version.
+/// Returns the directory of the PostgreSQL binaries: `STRONGROOM_POSTGRES_BIN` if set, otherwise
+/// that of the newest installed version.
 pub fn programs() -> PathBuf {
     if let Some(chosen) = std::env::var_os("STRONGROOM_POSTGRES_BIN") {
         return PathBuf::from(chosen);
@@ -243,8 +259,8 @@ pub fn programs() -> PathBuf {
     newest.join("bin")
 }
 
-/// If this program runs as root, gives the directory to an unprivileged user and returns that user,
-/// who will run the server.
+/// When running as root, hands the directory to an unprivileged user and returns that user's name.
+/// The server will run as that user.
 fn unprivileged(directory: &Path) -> Option<String> {
     let ours = fs::metadata(directory).unwrap().uid();
     if ours != 0 {
@@ -261,6 +277,7 @@ fn unprivileged(directory: &Path) -> Option<String> {
     Some(user.to_owned())
 }
 
+/// Looks up a user's UID and GID in `/etc/passwd`.
 fn ids_of(user: &str) -> (u32, u32) {
     let users = fs::read_to_string("/etc/passwd").unwrap();
     let line = users.lines().find(|line| line.starts_with(&format!("{user}:"))).unwrap();
@@ -279,14 +296,15 @@ fn children_of(parent: u32) -> Vec<u32> {
         .collect()
 }
 
+/// Returns whether a process has exited. Zombies count as exited.
 fn is_gone(process: u32) -> bool {
     stat(process).is_none_or(|(state, _)| state == 'Z')
 }
 
-/// The state and the parent's id (proc(5)).
+/// Returns a process's state and parent PID; see proc(5).
 fn stat(process: u32) -> Option<(char, u32)> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // They follow the program's name, which is in parentheses and can contain any character.
+    // Both follow the command name, which is in parentheses and can contain any character.
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     Some((fields.next()?.chars().next()?, fields.next()?.parse().ok()?))
 }

@@ -1,8 +1,8 @@
-//! The part of the conformance suite about the Merkle tree, and about reopened logs. It builds the
-//! tree from the entries and compares.
+//! Conformance tests for a backend's Merkle tree and for reopening a log. They recompute the tree
+//! from the entries and compare it with the stored one.
 //!
-//! The tree is read in tiles, which are up to 256 neighboring hashes of one level. Mistakes are likely
-//! where a tile begins or ends, so the tests use logs of such sizes.
+//! The tree is read in *tiles* of up to 256 adjacent hashes of one level. Off-by-one bugs are most
+//! likely at tile boundaries, so the tests use log sizes around them.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ use strongroom_store::ReadError;
 use strongroom_store::{AppendLog, ReadLog};
 use strongroom_store::{consistency, inclusion, tree_head};
 
-/// Sizes at which tiles begin and end.
+/// Log sizes to check, mostly at or next to tile boundaries.
 const SIZES: [u64; 10] = [0, 1, 2, 7, 255, 256, 257, 511, 512, 600];
 
 async fn leaves(log: &(impl ReadLog + ?Sized)) -> Vec<Digest> {
     verify(log).await.iter().map(strongroom_store::Record::leaf).collect()
 }
 
-/// The tree at every size, computed from the entries.
+/// Computes the expected tree head for every log size, indexed by size.
 fn trees(leaves: &[Digest]) -> Vec<TreeHead> {
     let mut tree = Frontier::new();
     let mut heads = vec![tree.head()];
@@ -34,9 +34,11 @@ fn trees(leaves: &[Digest]) -> Vec<TreeHead> {
     heads
 }
 
-/// Checks sizes where tiles begin or end, and appends that cross these limits.
+/// Stored roots and proofs match the recomputed tree, also after appends that cross tile
+/// boundaries.
 pub async fn the_tree_is_that_of_the_entries(log: &impl AppendLog) {
-    // After 7 entries, 250 more end just after the first tile, and 343 more in the middle of the third.
+    // After 7 entries, the append of 250 ends just past the first tile, and that of 343 inside the
+    // third.
     for count in [1, 1, 5, 250, 343] {
         log.append(append_after(log.head(), &vec!["a"; count])).await.unwrap();
     }
@@ -50,6 +52,7 @@ pub async fn the_tree_is_that_of_the_entries(log: &impl AppendLog) {
     check_proofs(log, &leaves, &trees).await;
 }
 
+/// Verifies consistency proofs between all pairs of `SIZES`, and a sample of inclusion proofs.
 async fn check_proofs(log: &impl AppendLog, leaves: &[Digest], trees: &[TreeHead]) {
     for (size_index, new) in SIZES.into_iter().enumerate() {
         let head = trees[usize::try_from(new).unwrap()];
@@ -58,7 +61,7 @@ async fn check_proofs(log: &impl AppendLog, leaves: &[Digest], trees: &[TreeHead
             let before = trees[usize::try_from(old).unwrap()];
             verify_consistency(before, head, &proof).unwrap();
         }
-        // The first and last leaves of tiles, and some between them.
+        // The leaves at tile boundaries, plus every 41st.
         let edges = SIZES.into_iter().flat_map(|size| [size.saturating_sub(1), size]);
         for index in edges.chain((0..new).step_by(41)).filter(|index| *index < new) {
             let path = inclusion(log, position(index + 1), new).await.unwrap();
@@ -67,6 +70,7 @@ async fn check_proofs(log: &impl AppendLog, leaves: &[Digest], trees: &[TreeHead
     }
 }
 
+/// Full and partial tiles within the log are served. Out-of-range tiles and proofs are refused.
 pub async fn tiles_beyond_the_head_are_refused(log: &impl AppendLog) {
     assert_eq!(tree_head(log, 0).await.unwrap(), TreeHead::EMPTY);
     log.append(append_after(log.head(), &["a"; 258])).await.unwrap();
@@ -101,7 +105,7 @@ pub async fn tiles_beyond_the_head_are_refused(log: &impl AppendLog) {
     }
 }
 
-/// The log is reopened at sizes where tiles begin or end.
+/// The head, tree and outcomes survive reopening the log at sizes around tile boundaries.
 pub async fn a_reopened_log_continues_unchanged<L: AppendLog>(open: impl AsyncFn(&str) -> L) {
     let mut seen: BTreeMap<u64, TreeHead> = BTreeMap::new();
     for size in [1, 255, 256, 257, 258, 511, 512, 600] {
@@ -120,7 +124,7 @@ pub async fn a_reopened_log_continues_unchanged<L: AppendLog>(open: impl AsyncFn
         let appended = log.append(append.clone()).await.unwrap();
         assert_eq!(appended.head, log.head());
         let Err(AppendError::KeyUsed(stored)) = log.append(append).await else {
-            panic!("a key that was used is known");
+            panic!("a repeated request must get the stored outcome");
         };
         assert_eq!(stored.position, Some(appended.head.position));
         seen.insert(size, tree_head(&log, size).await.unwrap());
@@ -138,6 +142,7 @@ pub async fn a_reopened_log_continues_unchanged<L: AppendLog>(open: impl AsyncFn
     assert!(matches!(again, Err(AppendError::Conflict { .. })), "{again:?}");
 }
 
+/// A log that was closed while empty reopens empty, and logs with different names are independent.
 pub async fn a_reopened_empty_log_is_empty<L: AppendLog>(open: impl AsyncFn(&str) -> L) {
     drop(open("empty").await);
     let log = open("empty").await;

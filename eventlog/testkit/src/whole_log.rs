@@ -1,4 +1,4 @@
-//! Reads and verifies whole logs, also from tests that aren't async.
+//! Whole-log integrity checks for tests, with blocking wrappers for SQLite tests that aren't async.
 
 use std::io::Write;
 use std::pin::pin;
@@ -12,12 +12,12 @@ use strongroom_store::{
     SqliteAudit, SqliteLog, tree_head,
 };
 
-/// Verifies all entries, the head, and every stored hash of the tree.
+/// Verifies the hash chain, the head and every stored Merkle tree hash. Returns the verified head.
 pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
     let head = log.head();
     let mut chain = HashChain::start();
     let mut tree = Frontier::new();
-    // The hashes of each level of tiles, the leaves first.
+    // The expected hashes of each tile level. Level 0 holds the leaves.
     let mut levels: [Vec<Digest>; 8] = Default::default();
     while chain.head().position < head.position {
         let page = log.read_from(chain.head().position.next().unwrap(), PAGE_LIMIT).await?;
@@ -44,7 +44,7 @@ pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
     Ok(head)
 }
 
-/// Verifies all entries and the head of a log that is open only for reading, as a backup does.
+/// Verifies all entries and the head of a log that was opened read-only, as a backup does.
 pub async fn audit_all(log: &mut dyn RawLog) -> Result<Head, ReadError> {
     check(log).await.map_err(|error| {
         let CopyError::Source(error) = error else { panic!("{error}") };
@@ -52,19 +52,21 @@ pub async fn audit_all(log: &mut dyn RawLog) -> Result<Head, ReadError> {
     })
 }
 
-/// The stored hashes of a log's tree, as both SQL databases have them. Tests read them without opening the log, which
-/// would take it from its writer.
+/// The Merkle tree tables, whose layout is the same in SQLite and PostgreSQL.
+///
+/// Tests query them directly, because opening the log would take it over from its writer.
 #[derive(PartialEq, Eq)]
 pub struct TreeTables {
+    /// The root hash stored with the head.
     pub root: Vec<u8>,
-    /// Sorted by number.
+    /// Each full tile of 256 leaves as (number, concatenated hashes), sorted by number.
     pub leaf_tiles: Vec<(i64, Vec<u8>)>,
-    /// Sorted by level and number.
+    /// Each complete subtree as (level, number, hash), sorted by level and number.
     pub subtrees: Vec<(i16, i64, Vec<u8>)>,
 }
 
 impl TreeTables {
-    /// Panics unless the tables have exactly the hashes of these entries.
+    /// Panics unless the tables contain exactly the hashes computed from these entries.
     pub fn assert_matches(&self, entries: &[Vec<u8>]) {
         let leaves: Vec<_> = entries.iter().map(|entry| leaf_hash(entry)).collect();
         let mut tree = Frontier::new();
@@ -83,16 +85,17 @@ impl TreeTables {
     }
 }
 
-/// SQLite reads on the caller's thread, so its reads are ready at once.
+/// Polls a read once, without a runtime. SQLite reads on the calling thread, so it is never
+/// pending.
 fn ready<T>(read: impl Future<Output = T>) -> T {
     let polled = pin!(read).poll(&mut Context::from_waker(Waker::noop()));
-    let Poll::Ready(result) = polled else { panic!("a read of SQLite waits") };
+    let Poll::Ready(result) = polled else { panic!("an SQLite read was pending") };
     result
 }
 
-/// Functions of a log that return when they are done.
+/// Blocking versions of log operations, for synchronous tests.
 pub trait BlockingLog {
-    /// Panics in an async task.
+    /// Appends and waits for the result. Starts its own runtime, so it panics inside an async task.
     fn append_blocking(&self, append: Append) -> Result<Appended, AppendError>;
 
     /// See [`verify_all`].
@@ -109,7 +112,7 @@ impl BlockingLog for SqliteLog {
     }
 }
 
-/// Functions of a log that is open only for reading, which return when they are done.
+/// Blocking operations on a log that was opened read-only, for synchronous tests.
 pub trait BlockingAudit {
     /// See [`audit_all`].
     fn verify_all(&mut self) -> Result<Head, ReadError>;
@@ -117,7 +120,7 @@ pub trait BlockingAudit {
     /// Returns a page of entries, each checked against its payload.
     fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError>;
 
-    /// Writes the log without checks as an export, and returns the number of entries.
+    /// Writes the log in the export format without verifying it, and returns the number of entries.
     fn export(&self, out: impl Write) -> Result<u64, ReadError>;
 }
 

@@ -1,4 +1,5 @@
-//! Each checkpoint has only one spelling: a text that is accepted is printed unchanged.
+//! Fuzzes the parser of checkpoints, which commit to the log's size and Merkle root. The encoding
+//! must be canonical: any accepted input is printed back unchanged.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Each entry has only one spelling, because its bytes are hashed: the encoder writes exactly the
-//! bytes that the parser accepted.
+//! Fuzzes the parser of log entries. Entries are hashed, so their encoding must be canonical: the
+//! encoder writes exactly the bytes that the parser accepted.
 
 #![no_main]
 
@@ -8,6 +8,6 @@ use strongroom_eventlog::EntryRef;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(entry) = EntryRef::parse(bytes) {
-        assert_eq!(entry.encode().expect("what was read can be written"), bytes);
+        assert_eq!(entry.encode().expect("a parsed entry can be encoded"), bytes);
     }
 });

@@ -1,5 +1,5 @@
-//! Each note, a text with signatures, has only one spelling: a note that is accepted is printed
-//! unchanged.
+//! Fuzzes the parser of signed notes (a text followed by signature lines). The encoding must be
+//! canonical: any accepted input is printed back unchanged.
 
 #![no_main]
 

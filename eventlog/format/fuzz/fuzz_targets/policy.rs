@@ -1,5 +1,6 @@
-//! A witness policy that is accepted is the same after printing and parsing it, and no checkpoint
-//! counts without cosignatures.
+//! Fuzzes the parser of witness policies, which define whose cosignatures a checkpoint needs. Any
+//! accepted policy must survive a round trip through its text form, and must reject a note without
+//! valid cosignatures.
 
 #![no_main]
 

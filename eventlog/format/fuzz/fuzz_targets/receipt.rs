@@ -1,5 +1,8 @@
-//! Each receipt has only one spelling. None is valid without the checkpoint of the golden log,
-//! because the keys in the golden policy signed no other.
+//! Fuzzes the parsing and verification of receipts, which prove inclusion in a witnessed
+//! checkpoint.
+//!
+//! The encoding must be canonical. A receipt may verify only with the golden log's checkpoint,
+//! because the keys in the golden policy have signed no other.
 
 #![no_main]
 

@@ -1,4 +1,5 @@
-//! Each request to a witness has only one spelling: a text that is accepted is printed unchanged.
+//! Fuzzes the parser of `add-checkpoint` requests, with which the log requests a witness's
+//! cosignature. The encoding must be canonical: any accepted input is printed back unchanged.
 
 #![no_main]
 

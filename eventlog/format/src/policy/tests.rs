@@ -1,4 +1,8 @@
-//! Tests of witness policies.
+//! Tests witness policies: their construction, their text format, and which checkpoints they
+//! accept.
+//!
+//! A checkpoint is *witnessed* if its signed note has both of the log's signatures (Ed25519 and
+//! ML-DSA-44) and cosignatures from a quorum of the policy's witnesses.
 
 use super::*;
 use crate::{LogKeys, NoteSignature, Timestamp, WitnessKey, leaf_hash};
@@ -19,6 +23,7 @@ fn witness(number: u8) -> WitnessKey {
     WitnessKey::ed25519(name(&format!("witness.test/{number}")), &[10 + number; 32]).unwrap()
 }
 
+/// Returns an ML-DSA-44 key with the same name as the Ed25519 key of [`witness`].
 fn ml_dsa_witness(number: u8) -> WitnessKey {
     WitnessKey::ml_dsa_44(name(&format!("witness.test/{number}")), &[10 + number; 32]).unwrap()
 }
@@ -31,7 +36,7 @@ fn head() -> TreeHead {
     TreeHead { size: 1, root: leaf_hash(b"entry") }
 }
 
-/// The log's checkpoint with some cosignatures.
+/// Returns the log's signed checkpoint, cosigned by `witnesses`.
 fn note(witnesses: &[&WitnessKey]) -> Note {
     let mut note = log().sign(head(), at(1000)).unwrap().note().clone();
     let request = crate::AddCheckpoint { old: 0, proof: Vec::new(), checkpoint: note.clone() };
@@ -178,17 +183,19 @@ fn a_checkpoint_of_an_unknown_log_is_refused() {
     assert_eq!(policy.witnessed_checkpoint(&note), Err(error));
 }
 
+/// Returns the two `log` lines of a policy file.
 fn log_lines() -> String {
     log().verifier().keys().map(|key| format!("log {key}\n")).concat()
 }
 
+/// Returns the `witness` lines of a policy file, for the names `W1`, `W2` and so on.
 fn witness_lines(count: u8) -> String {
     let lines =
         (1..=count).map(|number| format!("witness W{number} {}\n", witness(number).verifier()));
     lines.collect::<Vec<_>>().concat()
 }
 
-/// Reads a policy with a log's two keys, four witnesses, and then `rest`, which begins with line 7.
+/// Parses a policy that has the log's two keys, four witnesses, and then `rest` from line 7 on.
 fn read(rest: &str) -> Result<WitnessPolicy, PolicyTextError> {
     format!("{}{}{rest}", log_lines(), witness_lines(4)).parse()
 }
@@ -230,7 +237,8 @@ fn groups_need_as_many_members_as_their_threshold() {
         single.witnessed_checkpoint(&note(&[&second])).is_ok()
             && single.witnessed_checkpoint(&note(&[&first])).is_err()
     );
-    // A policy file may have any threshold from 1 on, because its reader decides whom to trust.
+    // A policy file needs no majority, only a threshold of at least 1, because its user decides
+    // whom to trust.
     assert!(read("group G 1 W1 W2 W3 W4\nquorum G\n").is_ok());
 }
 
@@ -252,8 +260,8 @@ fn errors_explain_an_invalid_policy_text() {
         ("group G all W1 W1\nquorum G\n", "one group, once"),
         ("group G all W1\ngroup H all W1 G\nquorum H\n", "one group, once"),
         ("quorum none\n", "has no witnesses"),
-        ("quorum W1", "each line ends with a newline"),
-        ("quorum W1\r\n", "each line ends with a newline"),
+        ("quorum W1", "each line ending in a newline"),
+        ("quorum W1\r\n", "each line ending in a newline"),
         ("quorum W1 W2\n", "expected 'log"),
         ("nonsense\n", "expected 'log"),
         ("log nonsense\n", "a key is written"),
@@ -267,7 +275,7 @@ fn errors_explain_an_invalid_policy_text() {
     assert!(read(&twice).unwrap_err().to_string().contains("needs two keys"));
 }
 
-/// Otherwise one witness would be a quorum of two.
+/// Otherwise a single witness could satisfy a threshold of two.
 #[test]
 fn a_policy_text_refuses_two_keys_for_one_witness() {
     let second_key = ml_dsa_witness(1);

@@ -1,5 +1,8 @@
-//! Compares the tree with the definition in RFC 6962, and checks sizes around the limits of tiles.
-//! `tests/tree.rs` compares it with another implementation.
+//! Tests the Merkle tree against the recursive definitions in RFC 6962, and at sizes around tile
+//! boundaries. `tests/tree.rs` compares it with another implementation.
+//!
+//! A *tile* is a run of up to 256 hashes from every eighth level of the tree (C2SP tlog-tiles). The
+//! *frontier* holds just enough subtree roots to append a leaf and compute the root.
 
 #[path = "../../../testkit/src/repetitions.rs"]
 mod repetitions;
@@ -14,7 +17,7 @@ fn leaves(count: u64) -> Vec<Digest> {
     (0..count).map(|index| leaf_hash(&index.to_be_bytes())).collect()
 }
 
-/// MTH, copied from RFC 6962, section 2.1.
+/// The Merkle Tree Hash `MTH`, transcribed from RFC 6962, section 2.1.
 fn mth(leaves: &[Digest]) -> Digest {
     match leaves {
         [] => TreeHead::EMPTY.root,
@@ -26,7 +29,7 @@ fn mth(leaves: &[Digest]) -> Digest {
     }
 }
 
-/// PATH of section 2.1.1.
+/// The audit path `PATH` of RFC 6962, section 2.1.1.
 fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     if leaves.len() < 2 {
         return Vec::new();
@@ -41,7 +44,7 @@ fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     path
 }
 
-/// SUBPROOF of section 2.1.2.
+/// The consistency proof `SUBPROOF` of RFC 6962, section 2.1.2.
 fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
     if old == leaves.len() {
         return if whole { Vec::new() } else { vec![mth(leaves)] };
@@ -56,10 +59,12 @@ fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
     proof
 }
 
-/// What a store keeps: the leaves, and the subtrees that the frontier reports.
+/// An in-memory tile store: the leaves, and the roots of the completed subtrees that the frontier
+/// reports.
 #[derive(Default)]
 struct Stored {
     frontier: Frontier,
+    /// The hashes at each tile level. Level 0 has the leaves.
     levels: Vec<Vec<Digest>>,
 }
 
@@ -110,7 +115,8 @@ impl Stored {
     }
 }
 
-/// All proofs that differ from `proof` in one hash, or have one hash more or less.
+/// Returns corrupted copies of `proof`: with one hash changed or removed, or with an extra hash at
+/// either end.
 fn altered(proof: &[Digest]) -> Vec<Vec<Digest>> {
     let mut others = Vec::new();
     for at in 0..proof.len() {
@@ -166,6 +172,7 @@ fn valid_proofs_verify_and_altered_ones_do_not() {
             }
             verify_inclusion(leaf_hash(b"other"), index, *new, &proof).unwrap_err();
             verify_inclusion(*leaf, index + 1, *new, &proof).unwrap_err();
+            // A leaf is its own root only in a tree of size 1.
             verify_inclusion(*leaf, index, TreeHead { root: *leaf, ..*new }, &proof)
                 .err()
                 .map_or_else(|| assert_eq!(new.size, 1), drop);
@@ -196,10 +203,10 @@ fn proofs_verify_for_up_to_three_hundred_leaves() {
     let heads: Vec<_> = (0..=300).map(|size| stored.head(size)).collect();
     let mut frontier = Frontier::new();
     for (head, leaf) in heads.iter().zip(&leaves) {
-        assert_eq!(frontier.head(), *head, "the frontier is the tree recomputed");
+        assert_eq!(frontier.head(), *head, "the frontier matches the recomputed tree");
         frontier.push(*leaf, |_, _, _| ());
     }
-    // Only every seventh leaf or fewer, with changing starts, because all of them would take too long.
+    // Checking every leaf would take too long, so sample them with a stride and vary the offset.
     let step = repetitions::part_or_all(29, 7);
     for (new, start) in heads.iter().zip((0..step).cycle()).skip(67) {
         for (index, leaf) in (0..new.size).zip(&leaves).skip(start).step_by(step) {
@@ -213,7 +220,7 @@ fn proofs_verify_for_up_to_three_hundred_leaves() {
     }
 }
 
-/// Sizes around the limits of tiles.
+/// Tree sizes around tile boundaries.
 const EDGES: [u64; 13] =
     [1, 2, 254, 255, 256, 257, 511, 512, 513, 65_535, 65_536, 65_537, 65_536 + 256 + 1];
 
@@ -334,8 +341,9 @@ fn leaves_and_sizes_outside_the_tree_are_refused() {
     verify_consistency(TreeHead::EMPTY, single, &[]).unwrap();
 }
 
-/// A tree of any size in which almost all leaves are equal.
+/// A virtual tree of any size, which is cheap to compute because almost all its leaves are zero.
 struct Sparse {
+    /// The indexes of the nonzero leaves.
     special: Vec<u64>,
 }
 
@@ -344,6 +352,7 @@ impl Sparse {
         if self.special.contains(&index) { leaf_hash(&index.to_be_bytes()) } else { Digest::ZERO }
     }
 
+    /// Returns the root of the complete subtree at this height and index.
     fn full(&self, height: u32, index: u64) -> Digest {
         if height == 0 {
             return self.leaf(index);
@@ -374,7 +383,8 @@ impl Sparse {
     }
 }
 
-/// Sizes of any magnitude, and sizes near powers of two and of 256.
+/// Generates sizes of any magnitude, and sizes near powers of two (which include the powers of
+/// 256).
 fn sizes() -> impl Strategy<Value = u64> {
     prop_oneof![
         (0_u32..53).prop_flat_map(|bits| (1_u64 << bits)..=(1 << bits) * 2),

@@ -1,5 +1,10 @@
-//! Tests of calls that fail. An append without a response may have been written, so it's repeated until the server
-//! responds. If it never does, the log stops. An append without entries only stores the response to a refused request.
+//! Tests the KurrentDB backend under failed calls, competing writers, size limits and leader
+//! changes.
+//!
+//! An append that gets no response may still have been written, so the backend retries the same
+//! call. If the retries run out, the log *stops*: it rejects all appends until it is reopened. An
+//! append without entries only stores an *outcome*, here the response to a refused request, under
+//! its idempotency key.
 
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::{Append, AppendError, AppendLog, OpenError, StoreOptions, ReadError, ReadLog};
@@ -8,6 +13,7 @@ use strongroom_store_testkit::{append_after, append_payloads, long_payload, veri
 use crate::stand_in::{Fault, ProtocolStandIn};
 use crate::{keyed, open};
 
+/// Asserts that the append failed because the log has stopped, and returns the reason.
 fn stopped(result: &Result<strongroom_store::Appended, AppendError>) -> &str {
     let Err(AppendError::Stopped { reason }) = result else { panic!("{result:?}") };
     reason
@@ -25,7 +31,7 @@ async fn an_append_whose_response_is_lost_is_written_once_and_acknowledged() {
         let appended = log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
         assert!(
             server.appends() - before >= 3,
-            "{fault:?}: the same call, until it gets a response"
+            "{fault:?}: the call must be retried until it gets a response"
         );
         assert_eq!(appended.head, log.head());
         assert_eq!(verify(&log).await.len(), 3, "{fault:?}");
@@ -47,7 +53,8 @@ async fn a_refusal_whose_response_is_lost_is_kept_once() {
     assert_eq!(server.events("ledger"), []);
 }
 
-/// The server dies between writing and responding. The next one finds the events and the outcome.
+/// The caller dies after the write but before the response. The next process to open the log finds
+/// both the entry and the outcome.
 #[tokio::test]
 async fn an_append_without_a_response_is_stored_with_its_outcome() {
     let server = ProtocolStandIn::start().await;
@@ -65,7 +72,8 @@ async fn an_append_without_a_response_is_stored_with_its_outcome() {
     assert_eq!(verify(&next).await.len(), 1);
 }
 
-/// Opening the log then says that it is unavailable.
+/// Once the retries run out, the log stays stopped even if the server returns. Opening it while the
+/// server is down fails as unavailable.
 #[tokio::test]
 async fn a_server_that_is_gone_for_good_stops_the_log() {
     let server = ProtocolStandIn::start().await;
@@ -78,19 +86,20 @@ async fn a_server_that_is_gone_for_good_stops_the_log() {
     assert!(matches!(unread, Err(ReadError::Unavailable { .. })), "{unread:?}");
     assert_eq!(log.stop_reason(), None);
     let reason = stopped(&log.append(append_after(log.head(), &["a"])).await).to_owned();
-    // The URL allows 4 repetitions.
+    // The URL allows 4 retries.
     assert!(reason.contains("after 5 attempts"), "{reason}");
     assert_eq!(log.stop_reason(), Some(reason.clone()));
     assert_eq!(stopped(&log.append(append_after(log.head(), &["b"])).await), reason);
     let refused = KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await.map(|_| ());
     assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
     server.link.put_up();
-    // Only opening the log again shows what was stored.
+    // The log stays stopped, because only reopening it establishes what was stored.
     stopped(&log.append(append_after(log.head(), &["a"])).await);
     assert!(matches!(subscription.next_batch().await, Err(ReadError::Closed)));
     assert_eq!(verify(&open(&server, "ledger").await).await.len(), 1);
 }
 
+/// Opening a log fences every instance that opened it earlier.
 #[tokio::test]
 async fn a_second_server_on_a_log_stops_the_first() {
     let server = ProtocolStandIn::start().await;
@@ -103,7 +112,8 @@ async fn a_second_server_on_a_log_stops_the_first() {
     let newest = open(&server, "ledger").await;
     newest.append(append_after(newest.head(), &["a"])).await.unwrap();
     for behind in [old, new] {
-        // KurrentDB takes the same entry for a repetition of the same call.
+        // Use a different entry, because KurrentDB would treat an identical one as an idempotent
+        // retry.
         let fenced = behind.append(append_after(behind.head(), &["another"])).await;
         assert!(stopped(&fenced).contains("another program wrote to it"), "{fenced:?}");
     }
@@ -111,7 +121,7 @@ async fn a_second_server_on_a_log_stops_the_first() {
     assert_eq!(verify(&newest).await.len(), 3);
 }
 
-/// The log continues.
+/// The rejected append leaves no trace, and the log keeps accepting smaller ones.
 #[tokio::test]
 async fn an_append_over_the_limit_of_the_server_is_refused() {
     let server = ProtocolStandIn::start().await;
@@ -126,7 +136,7 @@ async fn an_append_over_the_limit_of_the_server_is_refused() {
     log.append(large(50_000)).await.unwrap();
     let records = verify(&log).await;
     assert_eq!(records.len(), 2);
-    // The tree was reset too.
+    // The Merkle tree was rolled back too.
     let tree = strongroom_store::tree_head(&log, 2).await.unwrap();
     let reopened = open(&server, "ledger").await;
     assert_eq!(strongroom_store::tree_head(&reopened, 2).await.unwrap(), tree);

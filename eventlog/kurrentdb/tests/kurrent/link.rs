@@ -1,4 +1,5 @@
-//! A TCP connection between a log and the stand-in that tests can cut.
+//! A TCP proxy between the log and the stand-in KurrentDB server, which tests use to drop
+//! connections and simulate outages.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,15 +8,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Forwards a port to another one.
+/// A handle to the proxy. Clients connect to `port`.
 #[derive(Clone)]
 pub(crate) struct Link {
     pub port: u16,
+    /// Incremented to close all open connections.
     cuts: Arc<watch::Sender<u64>>,
     down: Arc<AtomicBool>,
 }
 
 impl Link {
+    /// Starts a proxy that forwards to the local port `server`.
     pub(crate) async fn to(server: u16) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -43,25 +46,27 @@ impl Link {
         link
     }
 
-    /// Drops all connections. New ones can be made.
+    /// Drops all open connections, but keeps accepting new ones.
     pub(crate) fn cut(&self) {
         self.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Drops all connections, and refuses new ones.
+    /// Drops all open connections, and closes new ones until [`Self::bring_up`] is called.
     pub(crate) fn take_down(&self) {
         self.down.store(true, Ordering::SeqCst);
         self.cut();
     }
 
+    /// Resumes forwarding new connections.
     pub(crate) fn put_up(&self) {
         self.down.store(false, Ordering::SeqCst);
     }
 }
 
-/// Copies both ways until one side closes. The client library leaves Nagle's algorithm on, and then
-/// waits 40 ms for the acknowledgement of each call's first packet. Here it is acknowledged
-/// immediately.
+/// Copies in both directions until one side closes.
+///
+/// The client library leaves Nagle's algorithm on, so each call would wait 40 ms for the delayed
+/// ACK of its first packet. Setting `TCP_QUICKACK` before every read avoids that.
 async fn carry(near: TcpStream, far: TcpStream) -> std::io::Result<()> {
     near.set_nodelay(true)?;
     let socket = Arc::new(near);

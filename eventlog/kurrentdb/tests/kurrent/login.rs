@@ -1,4 +1,5 @@
-//! Tests of the login. A password is sent only over TLS to a verified server.
+//! Tests password authentication to KurrentDB. The password is sent only over TLS to a server whose
+//! certificate verifies, and never appears in an error.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -19,7 +20,8 @@ use crate::stand_in::ProtocolStandIn;
 /// `strongroom:geheim` in base64.
 const LOGIN: &str = "Basic c3Ryb25ncm9vbTpnZWhlaW0=";
 
-/// A TLS proxy in front of a server, for `localhost`. Writes its certificate to `ca`.
+/// Starts a TLS proxy for `localhost` in front of the port `server`, and returns the proxy's port.
+/// Writes its self-signed certificate to `ca`.
 async fn tls(server: u16, ca: &Path) -> u16 {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     fs::write(ca, made.cert.pem()).unwrap();
@@ -73,13 +75,16 @@ async fn a_password_goes_over_tls_to_a_server_that_is_verified() {
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify(&log).await.len(), 1);
     let provider = format!("{:?}", CryptoProvider::get_default().unwrap());
-    assert!(provider.contains("Ring"), "the process speaks TLS through ring: {provider}");
+    assert!(provider.contains("Ring"), "the TLS provider must be ring: {provider}");
 
     let denied = refused(&verified, &put("falsch")).await;
     assert!(denied.to_string().contains("Access denied"), "{denied}");
+    // Without the CA file, the proxy's certificate is untrusted.
     let strangers = format!("kurrentdb://strongroom@localhost:{port}?{patience}");
     let unverified = refused(&strangers, &put("geheim")).await;
     assert!(matches!(unverified, OpenError::Unavailable(_)), "{unverified}");
+    // Invalid configurations: a user without a password, a password without TLS, and a password
+    // without a user.
     for refused in [
         refused(&verified, &StoreOptions::default()).await,
         refused(&format!("{strangers}&tls=false"), &put("geheim")).await,

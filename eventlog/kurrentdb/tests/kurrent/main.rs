@@ -1,6 +1,8 @@
-//! The log on KurrentDB. The conformance suite always runs on `ProtocolStandIn`, and also on a real
-//! server if `STRONGROOM_KURRENTDB_URL` names one. Other tests do what an administrator of the
-//! server could do to a log.
+//! Integration tests for the KurrentDB backend of the event log.
+//!
+//! The conformance suite, which every backend must pass, always runs against `ProtocolStandIn`, an
+//! in-process fake server. It also runs against a real server if `STRONGROOM_KURRENTDB_URL` is set.
+//! The submodules cover failed calls, authentication, and tampering by a database administrator.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
@@ -23,16 +25,18 @@ use strongroom_store::{Append, AppendLog, Idempotency, StoreOptions, RawLog, Rea
 use strongroom_store_testkit::{append_after, durable_suite, suite, verify};
 use uuid::Uuid;
 
-/// Names a real server, such as `kurrentdb://localhost:2113?tls=false`.
+/// Environment variable with the URL of a real server, such as
+/// `kurrentdb://localhost:2113?tls=false`.
 const REAL: &str = "STRONGROOM_KURRENTDB_URL";
-/// Names the file with the password of the URL's user.
+/// Environment variable with the path of the password file for that URL's user.
 const PASSWORD_FILE: &str = "STRONGROOM_KURRENTDB_PASSWORD_FILE";
 
 async fn open(server: &ProtocolStandIn, stream: &str) -> KurrentLog {
     KurrentLog::open(&server.url(stream), &StoreOptions::default()).await.unwrap()
 }
 
-/// Gives the append an idempotency key, and the same text as the response that is stored for repetitions.
+/// Adds an idempotency key to `append`. The key's bytes double as the outcome, the stored response
+/// that a retry receives.
 fn keyed(append: Append, key: &str) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),
@@ -43,12 +47,12 @@ fn keyed(append: Append, key: &str) -> Append {
     Append { idempotency: Some(idempotency), ..append }
 }
 
-/// Runs only if a server is named. Otherwise it says so, even if the test runner hides output.
+/// Skipped with a notice on stderr unless a real server is configured.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_real_server_conforms_if_one_is_named() {
     let Ok(url) = std::env::var(REAL) else {
         let line = format!("NOT RUN: {REAL} is not set; KurrentDB itself was not tested\n");
-        // The test runner hides `println!`.
+        // Written directly, because the test runner captures the output of `println!`.
         std::io::stderr().lock().write_all(line.as_bytes()).unwrap();
         return;
     };
@@ -81,7 +85,8 @@ async fn the_log_conforms_on_the_stand_in() {
     })
     .await;
     durable_suite(async |name: &str| open(&server, &format!("durable-{name}")).await).await;
-    assert_eq!(server.not_of_the_leader(), 0, "a follower may lag behind");
+    // A follower could return stale data.
+    assert_eq!(server.not_of_the_leader(), 0, "every call must require the leader");
 }
 
 #[tokio::test]
@@ -96,7 +101,8 @@ async fn the_log_conforms_with_one_append_a_batch() {
     .await;
 }
 
-/// The event's id follows from its bytes.
+/// Pins the storage layout: the payload is the event's data, and the encoded entry is the first
+/// line of its custom metadata. The event ID is derived from the event's bytes.
 #[tokio::test]
 async fn an_entry_is_an_event_with_its_line_as_metadata() {
     let server = ProtocolStandIn::start().await;
@@ -113,7 +119,7 @@ async fn an_entry_is_an_event_with_its_line_as_metadata() {
         let line = event.custom_metadata.split(|byte| *byte == b'\n').next().unwrap();
         assert_eq!(line, record.bytes);
     }
-    // Only requests with a key have an outcome.
+    // Only an append with an idempotency key stores an outcome after the entry.
     assert_eq!(events[0].custom_metadata, records[0].bytes);
     assert!(events[1].custom_metadata.len() > records[1].bytes.len());
 }
@@ -134,7 +140,7 @@ async fn an_audit_shows_what_the_server_has_while_the_log_is_written() {
     assert_eq!(audit.raw_after(3, 10).await.unwrap(), []);
 }
 
-/// Uses the server's own subscription, like any other program.
+/// An ordinary KurrentDB client can subscribe to the log's stream.
 #[tokio::test]
 async fn another_program_can_follow_the_log() {
     let server = ProtocolStandIn::start().await;

@@ -1,6 +1,8 @@
-//! A gRPC server in this process with the part of KurrentDB's protocol that a log needs: append
-//! with expected revisions and idempotent ids, read, subscribe, stream metadata, server features
-//! and gossip. It was written from the protocol's description and keeps everything in memory, so it
+//! An in-process fake KurrentDB server, with hooks for injecting faults and tampering with streams.
+//!
+//! It implements the subset of the gRPC protocol that the log needs: appends with expected
+//! revisions and idempotent event IDs, reads, subscriptions, stream metadata, server features and
+//! gossip. It was written from the protocol's description and keeps everything in memory, so it
 //! proves nothing about a real server's durability.
 
 #![expect(
@@ -35,12 +37,12 @@ use crate::wire::{
 
 type Responses = Pin<Box<dyn Stream<Item = Result<ReadResp, Status>> + Send>>;
 
-/// What goes wrong with an append.
+/// A failure to inject into one append call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The events are written, but the connection breaks before the response.
     ResponseLost,
-    /// The events are written, but no response comes, although the connection stays open.
+    /// The events are written and the connection stays open, but no response is ever sent.
     ResponseNever,
     /// The connection breaks before anything is written.
     CutBefore,
@@ -48,21 +50,24 @@ pub(crate) enum Fault {
     Busy,
 }
 
-/// A server on a local port. It ends with the runtime in which it was started.
+/// A handle to the fake server, which listens on a local port until its Tokio runtime shuts down.
 #[derive(Clone)]
 pub(crate) struct ProtocolStandIn {
+    /// The proxy through which clients connect.
     pub link: Link,
     state: Arc<Mutex<State>>,
+    /// Wakes subscriptions after an append.
     changes: Arc<watch::Sender<u64>>,
 }
 
 #[derive(Default)]
 struct State {
     streams: HashMap<String, StoredStream>,
+    /// Faults for the upcoming appends, in order.
     faults: VecDeque<Fault>,
-    /// The number of append calls that arrived, with a response or not.
+    /// The number of append calls received, including those that got no response.
     appends: usize,
-    /// 0 means no limit.
+    /// Maximum size of an append in bytes, or 0 for no limit.
     max_bytes: usize,
     not_of_the_leader: usize,
     /// The leader's port, if this is a follower.
@@ -74,6 +79,7 @@ struct State {
 #[derive(Default)]
 struct StoredStream {
     events: Vec<Recorded>,
+    /// The revision of the next event. Independent of `events`, which tests tamper with.
     next: u64,
     tombstone: bool,
 }
@@ -94,7 +100,7 @@ impl ProtocolStandIn {
         server
     }
 
-    /// A log's URL on this server, with short timeouts.
+    /// Returns the URL of a log in `stream` on this server, with short timeouts and four retries.
     pub(crate) fn url(&self, stream: &str) -> String {
         format!(
             "kurrentdb://127.0.0.1:{}?tls=false&stream={stream}&discoveryInterval=1\
@@ -107,31 +113,32 @@ impl ProtocolStandIn {
         self.state.lock().unwrap()
     }
 
-    /// The next appends get these faults, one each.
+    /// Queues one fault for each of the next appends.
     pub(crate) fn fail_next(&self, faults: &[Fault]) {
         self.state().faults.extend(faults);
     }
 
+    /// The number of append calls received so far.
     pub(crate) fn appends(&self) -> usize {
         self.state().appends
     }
 
-    /// The number of calls that didn't require the leader.
+    /// The number of reads and appends that lacked the `requires-leader` header.
     pub(crate) fn not_of_the_leader(&self) -> usize {
         self.state().not_of_the_leader
     }
 
-    /// From now on every call needs this `authorization` header.
+    /// Requires this `authorization` header on all further reads and appends.
     pub(crate) fn demand_login(&self, login: &str) {
         self.state().login = Some(login.to_owned());
     }
 
-    /// From now on, calls that require the leader are redirected to `leader`.
+    /// Turns this server into a follower that redirects reads and appends to `leader`.
     pub(crate) fn follow_leader(&self, leader: &Self) {
         self.state().leader = Some(leader.link.port);
     }
 
-    /// Copies all streams from another server, as in a cluster.
+    /// Moves all streams from `other` to this server, simulating a failover within a cluster.
     pub(crate) fn take_over(&self, other: &Self) {
         self.state().streams = std::mem::take(&mut other.state().streams);
     }
@@ -144,7 +151,7 @@ impl ProtocolStandIn {
         Err(status)
     }
 
-    /// Like the server's setting `MaxAppendSize`.
+    /// Limits the size of an append, like KurrentDB's `MaxAppendSize` setting.
     pub(crate) fn limit_appends(&self, bytes: usize) {
         self.state().max_bytes = bytes;
     }
@@ -153,7 +160,7 @@ impl ProtocolStandIn {
         self.state().streams.get(stream).map(|stored| stored.events.clone()).unwrap_or_default()
     }
 
-    /// Changes a stream like somebody with access to the server's files.
+    /// Modifies a stream's events in place, as an attacker with access to the server's files could.
     pub(crate) fn tamper(&self, stream: &str, change: impl FnOnce(&mut Vec<Recorded>)) {
         change(&mut self.state().streams.get_mut(stream).unwrap().events);
     }
@@ -168,7 +175,7 @@ impl ProtocolStandIn {
         self.write_as_another(&format!("$${stream}"), "$metadata", json.as_bytes());
     }
 
-    /// Appends like another program, without an expected revision.
+    /// Appends an event as another client would, without an expected revision.
     pub(crate) fn write_as_another(&self, stream: &str, r#type: &str, data: &[u8]) {
         let mut state = self.state();
         let stored = state.streams.entry(stream.to_owned()).or_default();
@@ -177,6 +184,7 @@ impl ProtocolStandIn {
         stored.push(stream, Proposed { id: Some(crate::wire::Id::default()), ..proposed });
     }
 
+    /// Dispatches a gRPC request by its method path.
     async fn route(&self, request: http::Request<Body>) -> http::Response<Body> {
         let server = self.clone();
         let requires_leader =
@@ -299,7 +307,7 @@ impl ProtocolStandIn {
         }
     }
 
-    /// Returns the events after a revision, and future ones.
+    /// Serves a subscription: a confirmation, the stored events after `from`, then live events.
     fn follow(&self, stream: String, from: Option<From>) -> Responses {
         let next = match from {
             Some(From::Revision(after)) => after + 1,
@@ -330,8 +338,8 @@ impl ProtocolStandIn {
 }
 
 impl State {
-    /// Accepts an append at exactly the expected revision, or one that repeats the same ids from
-    /// there on.
+    /// Accepts an append at exactly the expected revision. A retry, whose event IDs match those
+    /// already stored from that revision on, succeeds without writing.
     fn write(
         &mut self,
         stream: &str,
@@ -389,6 +397,7 @@ impl State {
         }))
     }
 
+    /// Reads up to `count` events from `from` (inclusive), followed by the stream's last revision.
     fn page(
         &self,
         stream: &str,
@@ -430,7 +439,8 @@ impl State {
         Ok(responses)
     }
 
-    /// The events that the stream's metadata doesn't hide.
+    /// Returns the events not hidden by the stream's `$tb` (truncate before) or `$maxCount`
+    /// metadata.
     fn visible(&self, stream: &str) -> Vec<&Recorded> {
         let Some(stored) = self.streams.get(stream) else { return Vec::new() };
         let metadata =
@@ -483,7 +493,7 @@ fn stream_name(stream: Option<StreamIdentifier>) -> Result<String, Status> {
     String::from_utf8(name).map_err(|_| Status::invalid_argument("the stream has no name"))
 }
 
-/// An error like the server's. The client library reads its name from the trailer.
+/// Builds an error as KurrentDB does. The client library identifies it by the `exception` trailer.
 fn server_error(code: Code, words: &str, exception: &str) -> Status {
     let mut metadata = MetadataMap::new();
     metadata.insert("exception", exception.parse().unwrap());

@@ -1,4 +1,5 @@
-//! What an administrator of the server could do to a log. Every change must be noticed.
+//! Tests that the log detects tampering by a KurrentDB administrator: removed, modified and foreign
+//! events, truncation, deleted streams and retention settings.
 
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::ledger::ChainError;
@@ -11,8 +12,9 @@ use crate::stand_in::ProtocolStandIn;
 use crate::wire::Recorded;
 use crate::{keyed, open};
 
-/// A log with eight entries. With the last one is an outcome, which is the response that repetitions of its request get.
-/// A refused request has only an outcome, in the stream `ledger-refusals`.
+/// Creates a log with eight entries and two outcomes (responses stored under an idempotency key).
+/// `done` is stored with the last entry. `refused` has no entry, so it is in the stream
+/// `ledger-refusals`.
 async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
     let log = open(server, "ledger").await;
     for _ in 0..3 {
@@ -24,6 +26,7 @@ async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
     log
 }
 
+/// Asserts that reopening the log fails as corrupt, and returns the cause.
 async fn reopen_error(server: &ProtocolStandIn) -> ReadError {
     match KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await {
         Err(OpenError::Corrupt(error)) => error,
@@ -32,6 +35,7 @@ async fn reopen_error(server: &ProtocolStandIn) -> ReadError {
     }
 }
 
+/// Asserts that reading the whole log fails, and returns the error.
 async fn read_error(log: &KurrentLog) -> ReadError {
     log.read_from(Position::FIRST, 100).await.unwrap_err()
 }
@@ -96,7 +100,7 @@ async fn outcomes_that_are_changed_are_noticed() {
     assert!(error.to_string().contains("ledger-refusals at revision 1"), "{error}");
 }
 
-/// It is noticed while the log is open, and by the stored refusals when it is opened again.
+/// An open log detects truncation when it reads. On reopening, the stored refusals reveal it.
 #[tokio::test]
 async fn a_truncated_log_is_noticed() {
     let server = ProtocolStandIn::start().await;
@@ -117,7 +121,7 @@ async fn another_program_that_writes_to_the_stream_stops_the_log() {
     let Err(AppendError::Stopped { reason }) = refused else { panic!("{refused:?}") };
     assert!(reason.contains("has revision 8, but revision 7 was expected"), "{reason}");
     assert_eq!(log.stop_reason(), Some(reason));
-    // Durable entries can still be read, and the foreign event isn't among them.
+    // Durable entries remain readable, and the foreign event is not returned.
     assert_eq!(log.read_from(Position::FIRST, 100).await.unwrap().len(), 8);
     let error = reopen_error(&server).await;
     assert!(error.to_string().contains("entry 9 is malformed"), "{error}");
@@ -139,13 +143,14 @@ async fn a_tombstone_is_tampering() {
     assert!(reopen_error(&server).await.to_string().contains("ledger-refusals"));
 }
 
+/// Stream metadata that lets KurrentDB discard events is rejected. Other metadata is accepted.
 #[tokio::test]
 async fn a_stream_that_the_server_may_cut_is_refused() {
     for (stream, metadata) in [
         ("ledger", r#"{"$maxCount":2}"#),
         ("ledger", r#"{"$maxAge":60,"$acl":{}}"#),
         ("ledger", r#"{"$tb":3}"#),
-        // A deleted stream before it is scavenged.
+        // A soft-deleted stream that has not been scavenged yet.
         ("ledger", r#"{"$tb":9223372036854775807}"#),
         ("ledger-refusals", r#"{"$maxCount":1}"#),
         ("ledger", "no json"),

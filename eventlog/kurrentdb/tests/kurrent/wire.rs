@@ -1,5 +1,8 @@
-//! The messages of the server's protocol that the tests need: package `event_store.client` with
-//! `streams`, `server_features` and `gossip`. Field numbers are those of the protocol.
+//! Hand-written Protobuf messages for the fake server in `stand_in.rs`.
+//!
+//! They cover the parts of KurrentDB's `event_store.client` package (`streams`, `server_features`
+//! and `gossip`) that the tests need. Field numbers match the protocol, but names may differ and
+//! unused fields are omitted. A *revision* is an event's zero-based index in its stream.
 
 use std::collections::HashMap;
 
@@ -8,6 +11,7 @@ use prost::{Message, Oneof};
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Empty {}
 
+/// An event's UUID.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Id {
     #[prost(oneof = "IdValue", tags = "1, 2")]
@@ -22,6 +26,7 @@ pub(crate) enum IdValue {
     Text(String),
 }
 
+/// A UUID as its most and least significant 64 bits.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Halves {
     #[prost(int64, tag = "1")]
@@ -36,6 +41,7 @@ pub(crate) struct StreamIdentifier {
     pub name: Vec<u8>,
 }
 
+/// One message of a streamed append: first the options, then one message per event.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AppendReq {
     #[prost(oneof = "AppendContent", tags = "1, 2")]
@@ -58,6 +64,7 @@ pub(crate) struct AppendOptions {
     pub expected: Option<Expected>,
 }
 
+/// The stream state that an append requires, for optimistic concurrency control.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum Expected {
     #[prost(uint64, tag = "2")]
@@ -70,6 +77,7 @@ pub(crate) enum Expected {
     Exists(Empty),
 }
 
+/// An event that a client asks to append.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Proposed {
     #[prost(message, optional, tag = "1")]
@@ -118,7 +126,7 @@ pub(crate) enum SuccessPosition {
     NoPosition(Empty),
 }
 
-/// `WrongExpectedVersion` without the fields 1 to 5, which only servers of version 20.6.0 need.
+/// `WrongExpectedVersion`, without fields 1 to 5, which only version 20.6.0 servers need.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Wrong {
     #[prost(oneof = "WrongCurrent", tags = "6, 7")]
@@ -127,6 +135,7 @@ pub(crate) struct Wrong {
     pub expected: Option<WrongExpected>,
 }
 
+/// The stream's actual state when an append was rejected.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum WrongCurrent {
     #[prost(uint64, tag = "6")]
@@ -135,6 +144,7 @@ pub(crate) enum WrongCurrent {
     NoStream(Empty),
 }
 
+/// The state that the rejected append expected.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum WrongExpected {
     #[prost(uint64, tag = "8")]
@@ -157,13 +167,14 @@ pub(crate) struct ReadReq {
 pub(crate) struct ReadOptions {
     #[prost(message, optional, tag = "1")]
     pub stream: Option<StreamOptions>,
-    /// 0 forwards, 1 backwards.
+    /// 0 reads forwards, 1 backwards.
     #[prost(int32, tag = "3")]
     pub direction: i32,
     #[prost(oneof = "Count", tags = "5, 6")]
     pub count: Option<Count>,
 }
 
+/// Selects between reading a bounded number of events and subscribing.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum Count {
     #[prost(uint64, tag = "5")]
@@ -180,6 +191,7 @@ pub(crate) struct StreamOptions {
     pub from: Option<From>,
 }
 
+/// Where a read or subscription starts.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum From {
     #[prost(uint64, tag = "2")]
@@ -210,6 +222,7 @@ pub(crate) enum ReadContent {
     CaughtUp(Empty),
 }
 
+/// The first message of a subscription.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Confirmation {
     #[prost(string, tag = "1")]
@@ -230,6 +243,7 @@ pub(crate) struct ReadEvent {
     pub commit: Option<u64>,
 }
 
+/// An event as stored by the server.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Recorded {
     #[prost(message, optional, tag = "1")]
@@ -266,6 +280,7 @@ pub(crate) struct SupportedMethod {
     pub service: String,
 }
 
+/// The gossip response, from which the client discovers the leader.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ClusterInfo {
     #[prost(message, repeated, tag = "1")]
@@ -274,7 +289,7 @@ pub(crate) struct ClusterInfo {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Member {
-    /// 8 is the leader.
+    /// The node's role in the cluster; 8 means leader.
     #[prost(int32, tag = "3")]
     pub state: i32,
     #[prost(bool, tag = "4")]

@@ -1,5 +1,5 @@
-//! The workload of the benchmarks: many writers that append one entry after another, and a quick
-//! way to create long logs.
+//! The workload shared by the `growth` benchmark and the `turns` example: concurrent writers that
+//! each append one entry at a time, a fast way to prefill a log, and summary statistics.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,24 +7,25 @@ use std::time::{Duration, Instant};
 use strongroom_store::{AppendLog, ENTRIES_LIMIT};
 use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 
-/// How long the appends of a round took.
+/// The timings of one round.
 #[derive(Default)]
 pub(crate) struct Done {
-    /// From the first request to the last response.
+    /// Wall-clock time from the first request to the last response.
     pub(crate) spent: Duration,
-    /// For each append.
+    /// Latency of each operation.
     pub(crate) taken: Vec<Duration>,
 }
 
 impl Done {
+    /// Operations per second.
     #[expect(clippy::float_arithmetic, clippy::cast_precision_loss, reason = "a rate")]
     pub(crate) fn rate(&self) -> f64 {
         self.taken.len() as f64 / self.spent.as_secs_f64()
     }
 }
 
-/// Lets `writers` append one entry after another, until about `appends` were made together (`0`: no
-/// limit) or the time is over.
+/// Runs `writers` concurrent writers until they have made about `appends` appends in total (0 for
+/// no limit) or `length` has elapsed.
 pub(crate) async fn write(
     log: &Arc<dyn AppendLog>,
     writers: usize,
@@ -43,6 +44,7 @@ pub(crate) async fn write(
     Done { spent: start.elapsed(), taken }
 }
 
+/// Makes up to `most` sequential appends before the deadline, and returns their latencies.
 async fn writer(log: Arc<Shared>, most: usize, until: Instant) -> Vec<Duration> {
     let mut taken = Vec::new();
     loop {
@@ -55,7 +57,8 @@ async fn writer(log: Arc<Shared>, most: usize, until: Instant) -> Vec<Duration> 
     }
 }
 
-/// Appends until the log has at least `size` entries, as many at once as it accepts.
+/// Fills the log to at least `size` entries with payloads of `bytes` bytes, using the largest
+/// appends allowed.
 pub(crate) async fn fill(log: &Arc<dyn AppendLog>, size: u64, bytes: usize) {
     loop {
         let missing = size.saturating_sub(log.head().position.get());
@@ -72,14 +75,14 @@ pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     sorted.get(sorted.len() * percent / 100).copied().unwrap_or_default()
 }
 
-/// Median, minimum and maximum.
+/// Returns the median, minimum and maximum. Sorts `values` in place.
 pub(crate) fn spread(values: &mut [f64]) -> (f64, f64, f64) {
     values.sort_unstable_by(f64::total_cmp);
     let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
     (at(values.len() / 2), at(0), at(values.len().saturating_sub(1)))
 }
 
-/// The system's load average.
+/// Returns the contents of `/proc/loadavg`, or an empty string if it is unavailable.
 pub(crate) fn load() -> String {
     std::fs::read_to_string("/proc/loadavg").unwrap_or_default().trim().to_owned()
 }

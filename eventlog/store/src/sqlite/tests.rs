@@ -1,4 +1,8 @@
-//! Tests of what only SQLite can get wrong: files, locks, and corruption on the disk.
+//! Tests specific to the SQLite backend: file locking, on-disk tampering, backpressure and
+//! shutdown. Behavior common to all backends is covered by the conformance suite.
+//!
+//! The *sequencer* is the log's writer thread, which commits queued appends in batches. After a
+//! failed write the log *stops*: it rejects all appends until it is reopened.
 
 use rusqlite::{Connection, StatementStatus};
 use strongroom_eventlog::export::ExportReader;
@@ -16,7 +20,7 @@ use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
 use crate::sqlite::audit::SqliteAudit;
 
-/// A directory for one log.
+/// A temporary directory holding one log.
 struct Place {
     directory: TempDir,
 }
@@ -34,7 +38,7 @@ impl Place {
         SqliteLog::open(self.path()).unwrap()
     }
 
-    /// Creates a closed log with six entries.
+    /// Writes six entries and closes the log.
     fn with_six(&self) {
         let log = self.open();
         let append = || {
@@ -42,11 +46,11 @@ impl Place {
                 log.append_blocking(append_after(log.head(), &["a", "b", "c"])).unwrap();
             }
         };
-        // On its own thread, because an async test must not block.
+        // Use a separate thread, because async tests call this and must not block the runtime.
         std::thread::scope(|threads| threads.spawn(append).join().unwrap());
     }
 
-    /// Changes the file like an attacker with access to it.
+    /// Drops the append-only triggers and runs `sql`, as an attacker with access to the file could.
     fn tamper(&self, sql: &str) {
         let raw = Connection::open(self.path()).unwrap();
         raw.execute_batch("DROP TRIGGER entries_stay; DROP TRIGGER entries_remain;").unwrap();
@@ -95,7 +99,8 @@ fn entries_cannot_be_changed_or_removed_by_accident() {
     }
 }
 
-/// The errors of opening, reading and auditing a log that was changed with `sql`.
+/// Tampers with a six-entry log using `sql`. Returns the errors from reopening, reading and
+/// auditing it, in that order.
 async fn verdicts(sql: &str) -> [ReadError; 3] {
     let place = Place::new();
     let log = {
@@ -122,7 +127,7 @@ async fn a_missing_entry_is_found() {
 #[tokio::test]
 async fn a_missing_end_is_found() {
     let verdicts = verdicts("DELETE FROM entries WHERE position = 6").await;
-    // An audit names the last entry that is there.
+    // The audit reports the last entry present rather than the missing one.
     for (verdict, expected) in verdicts.into_iter().zip([6, 6, 5]) {
         assert!(matches!(verdict, ReadError::Corrupt { position, .. } if position == at(expected)));
     }
@@ -194,30 +199,30 @@ async fn a_log_that_failed_once_has_stopped_for_good() {
     assert!(reason.contains("the disk is gone"), "{reason}");
     raw.execute_batch("DROP TRIGGER full").unwrap();
     let later = log.append(append_after(log.head(), &["a"])).await;
-    assert!(matches!(later, Err(AppendError::Stopped { .. })), "it never tries again: {later:?}");
-    assert_eq!(log.read_from(at(1), 10).await.unwrap().len(), 1, "what is durable is readable");
+    assert!(matches!(later, Err(AppendError::Stopped { .. })), "must stay stopped: {later:?}");
+    assert_eq!(log.read_from(at(1), 10).await.unwrap().len(), 1, "durable entries stay readable");
     assert_eq!(log.stop_reason(), Some(reason));
     drop((log, raw));
     let log = place.open();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
 }
 
-/// Appends until the queue is full, while another connection prevents the sequencer from
-/// committing. Returns the number of accepted appends, and the error of the next one.
+/// Appends until the queue is full. The caller must block the sequencer's commits from another
+/// connection. Returns the number of accepted appends and the error for the first rejected one.
 fn fill(log: &SqliteLog) -> (usize, AppendError) {
     let mut head = log.head();
     for number in 0..100 {
         let append = append_after(head, &["a"]);
         head = end_of(&append);
-        // The futures of accepted appends are dropped, but the appends are made.
+        // Dropping the future of an accepted append does not cancel it.
         if let Some(Err(error)) = now(log.append(append)) {
             return (number, error);
         }
     }
-    panic!("the queue has no end");
+    panic!("the queue never filled up");
 }
 
-/// The future's result, if it is ready.
+/// Polls `future` once and returns its output if it is ready.
 fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     match future.as_mut().poll(&mut context) {
@@ -233,6 +238,7 @@ async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
         SqliteLog::open_with(place.path(), &StoreOptions { queue: 20, ..StoreOptions::default() })
             .unwrap();
     let raw = Connection::open(place.path()).unwrap();
+    // Hold SQLite's write lock, so that the sequencer cannot commit.
     raw.execute_batch("BEGIN IMMEDIATE").unwrap();
     let (accepted, error) = fill(&log);
     assert!(matches!(error, AppendError::Unavailable { .. }), "{error}");
@@ -249,6 +255,8 @@ async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
     assert_eq!(verify(&log).await.len(), accepted + 1);
 }
 
+/// Under load the sequencer pauses between commits to enlarge its batches. Closing the log during a
+/// pause must not lose queued appends.
 #[tokio::test]
 async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
     let place = Place::new();
@@ -348,6 +356,8 @@ fn reading_pages_compiles_no_statement_again() {
     assert_eq!(statement.get_status(StatementStatus::RePrepare), 0);
 }
 
+/// A child process that is being spawned holds a duplicate of the lock's descriptor, which must not
+/// keep the log locked.
 #[test]
 fn a_copy_of_the_lock_file_does_not_keep_the_lock() {
     let directory = TempDir::new().unwrap();

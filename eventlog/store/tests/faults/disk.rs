@@ -1,59 +1,67 @@
-//! A simulated disk with the faults of real ones. After a power failure, chance decides for each
-//! sector that wasn't synced whether it is there.
+//! A simulated disk with injectable faults, which `vfs.rs` exposes to SQLite.
+//!
+//! Each file has cached contents, which reads return, and durable contents, which a sync updates.
+//! After a power cut, a seeded generator decides which unsynced sectors survive.
+//!
+//! A *run* lasts from one start of the host to a power cut or kill. I/O methods take the `start`
+//! number under which the file was opened, and fail if the host has restarted since.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, ErrorKind};
 
 use crate::random::Random;
 
-/// In bytes. A disk writes a sector completely or not at all.
+/// Sector size in bytes. A sector is written atomically.
 const SECTOR: usize = 512;
 
-/// What goes wrong between two starts. Numbers count calls since the start, from 1.
+/// A fault to inject. `at` and `from` count calls of the relevant kind, from 1, since the fault was
+/// armed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// This sync fails. `forgotten` says whether the system drops what it couldn't write, like
-    /// Linux. Then a later sync succeeds without it.
+    /// This sync fails. With `drops_dirty`, the OS also discards the pending writes, as Linux does,
+    /// so a later sync succeeds without persisting them.
     SyncFails {
         at: u64,
         forgotten: bool,
     },
-    /// From this sync on, syncs succeed but make nothing durable.
+    /// From this sync on, syncs report success but persist nothing.
     SyncLies {
         from: u64,
     },
-    /// All files together can't exceed this number of bytes.
+    /// Growing the files beyond this total size fails.
     Full {
         bytes: usize,
     },
-    /// This write fails after a part of it was made.
+    /// This write fails after writing half of its bytes.
     WriteFails {
         at: u64,
     },
+    /// This read fails.
     ReadFails {
         at: u64,
     },
-    /// This read returns only a part, so the caller must continue.
+    /// This read may return fewer bytes than requested, so the caller must read again.
     ReadShort {
         at: u64,
     },
-    /// The power fails in the middle of this changing call.
+    /// The power fails during this mutating call (write, resize, sync or removal).
     PowerCut {
         at: u64,
     },
-    /// The process is killed at this changing call. The system keeps what was written.
+    /// The process is killed during this mutating call. The OS cache survives.
     Kill {
         at: u64,
     },
 }
 
+/// How a run ends. A power cut can lose unsynced writes, whereas a kill cannot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     PowerCut,
     Kill,
 }
 
-/// A change of a file since its last sync.
+/// A modification of a file since its last sync.
 enum Change {
     Write { offset: usize, bytes: Vec<u8> },
     Resize { len: usize },
@@ -61,26 +69,29 @@ enum Change {
 
 #[derive(Default)]
 struct File {
-    /// What reads return.
+    /// The cached contents, which reads return.
     now: Vec<u8>,
-    /// What is durable.
+    /// The contents that are certain to survive a power cut.
     durable: Vec<u8>,
-    /// The changes that lead from `durable` to `now`, unless the system forgot some.
+    /// The unsynced changes from `durable` to `now`, except any that a failed sync dropped.
     changes: Vec<Change>,
-    /// Whether the file's name is durable.
+    /// Whether the file's directory entry is durable.
     named: bool,
-    /// Whether the last sync reported success wrongly.
+    /// Whether the last sync falsely reported success.
     owed: bool,
 }
 
+/// Call counters that trigger the armed faults.
 #[derive(Default)]
 struct Calls {
     syncs: u64,
     writes: u64,
     reads: u64,
+    /// All mutating calls.
     changes: u64,
 }
 
+/// The files of one simulated host, and the faults armed for its current run.
 pub(crate) struct Disk {
     files: BTreeMap<String, File>,
     /// Removed files whose removal isn't durable yet.
@@ -88,8 +99,9 @@ pub(crate) struct Disk {
     random: Random,
     faults: Vec<Fault>,
     calls: Calls,
-    /// The number of the current start. Handles from earlier ones are invalid.
+    /// Incremented on each restart, which invalidates older handles.
     start: u64,
+    /// Set once a fault has ended the current run.
     down: Option<End>,
     fired: BTreeSet<&'static str>,
 }
@@ -112,34 +124,35 @@ impl Disk {
         }
     }
 
+    /// The current run's number, which handles pass to the I/O methods.
     pub(crate) fn start(&self) -> u64 {
         self.start
     }
 
-    /// The faults that happened since the last start.
+    /// The names of the faults that have fired since the last [`Self::arm`] or restart.
     pub(crate) fn fired(&self) -> &BTreeSet<&'static str> {
         &self.fired
     }
 
-    /// Sets the faults that will happen from now on.
+    /// Replaces the armed faults and resets the call counters.
     pub(crate) fn arm(&mut self, faults: Vec<Fault>) {
         self.faults = faults;
         self.calls = Calls::default();
         self.fired = BTreeSet::new();
     }
 
-    /// The size of all files in bytes.
+    /// The total size of all files in bytes.
     pub(crate) fn used(&self) -> usize {
         self.files.values().map(|file| file.now.len()).sum()
     }
 
-    /// Whether the last sync of a file reported success wrongly.
+    /// Whether any file's last sync falsely reported success.
     pub(crate) fn owes(&self) -> bool {
         self.files.values().any(|file| file.owed)
     }
 
-    /// Ends the current run, if it hasn't ended, and starts the next one with other faults. Returns
-    /// how it ended.
+    /// Ends the current run with `end`, unless a fault already ended it, and starts the next with
+    /// `faults` armed. Returns how the run actually ended.
     pub(crate) fn restart(&mut self, end: End, faults: Vec<Fault>) -> End {
         let end = self.down.take().unwrap_or(end);
         if end == End::PowerCut {
@@ -152,6 +165,7 @@ impl Disk {
         end
     }
 
+    /// Simulates a power cut: unsynced removals, creations and writes each may or may not survive.
     fn lose_what_was_not_synced(&mut self) {
         for (name, durable) in std::mem::take(&mut self.removed) {
             if !self.files.contains_key(&name) && self.random.once_in(2) {
@@ -167,6 +181,7 @@ impl Disk {
         }
     }
 
+    /// Fails if the host is down or has restarted since `start`.
     fn alive(&self, start: u64) -> Result<(), Error> {
         if self.down.is_some() || start != self.start {
             return Err(failed("this host is down"));
@@ -174,7 +189,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Counts a call that changes the disk. Returns `false` if the host goes down in its middle.
+    /// Counts a mutating call. Returns `false` if the host goes down during it.
     fn begin_change(&mut self, start: u64) -> Result<bool, Error> {
         self.alive(start)?;
         self.calls.changes += 1;
@@ -219,7 +234,7 @@ impl Disk {
         Ok(self.files.get(name).map_or(0, |file| file.now.len()))
     }
 
-    /// Reads all or a part, like a real system. 0 bytes mean the end of the file.
+    /// Reads like `pread`: the result may be short, and 0 means end of file.
     pub(crate) fn read(
         &mut self,
         name: &str,
@@ -270,7 +285,7 @@ impl Disk {
                 }
                 Fault::Full { bytes: most } if self.grown(name, offset + bytes.len()) > most => {
                     self.fired.insert("full disk");
-                    // `sqlite-vfs` reports this kind to SQLite as a full disk.
+                    // `sqlite-vfs` reports this error kind to SQLite as a full disk.
                     return Err(ErrorKind::WriteZero.into());
                 }
                 _ => {}
@@ -280,7 +295,7 @@ impl Disk {
         Ok(())
     }
 
-    /// The size of all files after this one grows to `end`. 0 if it doesn't grow.
+    /// The total size of all files if `name` grew to `end` bytes, or 0 if it is already that large.
     fn grown(&self, name: &str, end: usize) -> usize {
         let size = self.files.get(name).map_or(0, |file| file.now.len());
         if end <= size {
@@ -309,7 +324,8 @@ impl Disk {
         }
     }
 
-    /// Writes each byte of a file again, and syncs it. Does nothing if the file doesn't exist.
+    /// Rewrites a whole file and syncs it, making its cached contents durable. Does nothing if the
+    /// file doesn't exist.
     pub(crate) fn write_again(&mut self, name: &str) -> Result<(), Error> {
         let start = self.start;
         let Some(file) = self.files.get(name) else { return self.alive(start) };
@@ -374,8 +390,8 @@ impl Change {
 }
 
 impl File {
-    /// Decides which changes survive a power failure: none, all, the first ones, or any of them,
-    /// with each sector separately.
+    /// Picks which unsynced changes survive a power cut: none, all, a prefix that ends in a torn
+    /// write, or a random subset of sectors.
     fn settle(&mut self, random: &mut Random) {
         let changes = std::mem::take(&mut self.changes);
         let first = random.index(changes.len() + 1);
@@ -394,6 +410,7 @@ impl File {
 }
 
 impl Change {
+    /// Applies each sector of a write, or a whole resize, with probability 1/2.
     fn apply_torn(&self, to: &mut Vec<u8>, random: &mut Random) {
         match self {
             Self::Write { offset, bytes } => {

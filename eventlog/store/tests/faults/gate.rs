@@ -1,6 +1,7 @@
-//! Can stop the sequencer before it reads. Appends that are queued meanwhile share its next batch.
-//! Otherwise threads would decide how appends are batched, and not the seed. This gate has nothing
-//! to do with that of a Lightning node.
+//! A barrier that pauses the sequencer, the log's writer thread, just before it reads the database.
+//!
+//! Appends queued during the pause share the next batch, so the seed determines the batching rather
+//! than thread scheduling. `shared_memory.rs` calls [`Gate::pass`] when SQLite takes a read lock.
 
 use std::sync::{Arc, Condvar, Mutex};
 
@@ -14,7 +15,7 @@ struct State {
 pub(crate) struct Gate(Arc<(Mutex<State>, Condvar)>);
 
 impl Gate {
-    /// Waits while the gate is shut, if this is the sequencer's thread.
+    /// Blocks while the gate is shut. Returns immediately on any thread but the sequencer's.
     pub(crate) fn pass(&self) {
         let thread = std::thread::current();
         if !thread.name().is_some_and(|name| name.starts_with("sequencer")) {

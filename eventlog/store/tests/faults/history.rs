@@ -1,10 +1,13 @@
-//! One history: a log on a failing host, its writers, and the rules that must hold. It ends at
-//! the first broken rule.
+//! Runs one *history*: a seeded sequence of appends, retries, reads and restarts on a faulty host,
+//! checked against [`Model`]. It ends at the first violated invariant.
 //!
-//! A history has several *runs*, each from a start of the host to a power cut or a kill.
-//! Afterwards the log must have everything that was acknowledged. But a disk can *lie*: a sync
-//! reports success and makes nothing durable. If the power fails then, entries can be lost. This
-//! must be noticed if a witness has seen them.
+//! A history has several *runs*, each from a start of the host to a power cut or kill. After each,
+//! the log must contain everything that was acknowledged. A fault may *stop* the log, which then
+//! rejects appends until it is reopened.
+//!
+//! The exception is a disk that *lies*: its syncs report success but persist nothing, so a power
+//! cut can lose entries. The loss must then be detectable if a *witness*, which keeps the latest
+//! Merkle tree head that it saw, has seen those entries.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -26,11 +29,13 @@ use crate::random::Random;
 use crate::report::Report;
 use crate::vfs::Host;
 
-/// Which rule was broken, and how.
+/// A description of a violated invariant.
 pub(crate) type Broken = String;
 
+/// An append that has been submitted but not yet awaited.
 type Attempt = BoxFuture<'static, Result<Appended, AppendError>>;
 
+/// The state of one simulated history.
 pub(crate) struct History {
     random: Random,
     host: Arc<Host>,
@@ -38,17 +43,18 @@ pub(crate) struct History {
     runtime: Runtime,
     model: Model,
     options: StoreOptions,
-    /// Whether payloads can have hundreds of kilobytes. Otherwise they have a few.
+    /// Whether payloads can reach hundreds of kilobytes rather than a few.
     large: bool,
     /// Whether syncs may lie.
     lies: bool,
-    /// Whether a sync has lied, so that anything may be lost when the power fails.
+    /// Whether a sync has lied, so that a power cut may lose anything.
     betrayed: bool,
-    /// The number of appends so far. Each has its number in its payloads and its key.
+    /// The number of appends created so far, which makes each one's payloads and key unique.
     made: u64,
-    /// The last head that a reader could have seen since the last restart.
+    /// The latest head that a reader could have seen in the current run.
     seen: Head,
     pub(crate) report: Report,
+    /// The steps taken, which are printed on failure.
     pub(crate) trace: Vec<String>,
 }
 
@@ -83,12 +89,13 @@ impl History {
         }
     }
 
-    /// Adds a step to the trace. It contains no paths, so the same history always has the same
-    /// trace.
+    /// Adds a step to the trace. Strips the temporary directory, so that a seed always yields the
+    /// same trace.
     fn tell(&mut self, step: &str) {
         self.trace.push(step.replace(self.directory.path().to_str().unwrap(), ""));
     }
 
+    /// Executes two to five runs, and checks the recovered log after each.
     pub(crate) fn run(&mut self) -> Result<(), Broken> {
         self.report.histories += 1;
         for run in 0..2 + self.random.below(4) {
@@ -124,12 +131,13 @@ impl History {
         self.host.open(&self.options)
     }
 
+    /// Opens the log and performs the plan's number of random steps.
     fn one_run(&mut self, plan: &Plan) -> Result<(), Broken> {
         self.seen = Head::EMPTY;
         let Some(mut log) = self.open_in_trouble()? else { return Ok(()) };
         for _ in 0..plan.steps {
             let stopped = log.stop_reason().is_some();
-            // After a stop, only appends and reads follow.
+            // A stopped log only gets appends and reads.
             match self.random.below(if stopped { 8 } else { 12 }) {
                 0..6 => {
                     self.append_some(&log)?;
@@ -155,15 +163,16 @@ impl History {
         Ok(())
     }
 
-    /// While the disk fails, opening the log may fail too, but must not report corruption.
+    /// Opens the log with faults armed. Returns `None` if a fault made that fail, which is allowed
+    /// unless the error claims corruption.
     fn open_in_trouble(&mut self) -> Result<Option<SqliteLog>, Broken> {
         let opened = self.open();
         let fired = self.host.disk().fired().clone();
         match opened {
             Ok(log) => Ok(Some(log)),
-            Err(error) if fired.is_empty() => Err(format!("it does not open: {error}")),
+            Err(error) if fired.is_empty() => Err(format!("open failed without a fault: {error}")),
             Err(OpenError::Corrupt(error)) => {
-                Err(format!("an honest disk is called corrupt: {error}"))
+                Err(format!("open reported an I/O fault as corruption: {error}"))
             }
             Err(error) => {
                 self.tell(&format!("not opened: {error}"));
@@ -173,7 +182,8 @@ impl History {
         }
     }
 
-    /// The host may also fail while the log is opened after a fault.
+    /// Crashes the host again while the log is recovering from the previous run. Returns how it
+    /// ended.
     fn interrupted_opening(&mut self, before: End) -> Result<End, Broken> {
         let fault = match self.random.below(3) {
             0 => Fault::Kill { at: self.random.scaled(40) },
@@ -188,18 +198,20 @@ impl History {
         Ok(end)
     }
 
+    /// Checks that a second writer is locked out while the log is open.
     fn second_writer(&mut self) -> Result<(), Broken> {
         match self.host.open_second(&self.options) {
             Err(OpenError::Locked { .. }) => {
                 self.report.second_writers += 1;
                 Ok(())
             }
-            Err(other) => Err(format!("a second writer is refused otherwise: {other}")),
-            Ok(_) => Err("a second writer has the log".to_owned()),
+            Err(other) => Err(format!("wrong error for a second writer: {other}")),
+            Ok(_) => Err("a second writer opened the log".to_owned()),
         }
     }
 
-    /// A new append after `head`: one entry or none with a key, and up to three without one.
+    /// Creates an append that follows `head`: zero or one entry if it has an idempotency key,
+    /// otherwise one to three.
     fn fresh(&mut self, head: Head, keyed: bool) -> Append {
         self.made += 1;
         let id = self.made;
@@ -221,8 +233,8 @@ impl History {
         Append { idempotency, ..append_payloads(head, payloads) }
     }
 
-    /// Makes one append alone, or one and then several that share a batch. Some of these follow the
-    /// one before, and others an older entry.
+    /// Submits one append, then up to six more that queue while the sequencer (the log's writer
+    /// thread) is held at the gate. Some extend the preceding append, and others a stale head.
     fn append_some(&mut self, log: &SqliteLog) -> Result<(), Broken> {
         let first = self.fresh(self.model.head, true);
         let together = if self.random.once_in(2) { self.random.index(7) } else { 0 };
@@ -231,7 +243,7 @@ impl History {
         let leader = self.wait_at_the_gate(&mut leader).map_or_else(|| Ok(leader), Err);
         let mut appends = vec![first];
         let mut attempts = Vec::new();
-        // After a fault the sequencer may have stopped or not, so nothing is batched.
+        // A response before the gate means that the sequencer may have stopped, so skip batching.
         if leader.is_ok() {
             let mut head = self.model.head;
             for _ in 0..together {
@@ -250,7 +262,8 @@ impl History {
         self.settle(log, &appends, responses)
     }
 
-    /// Returns the response if it comes before the sequencer reaches the gate.
+    /// Waits until the sequencer reaches the gate. Returns the response instead if that arrives
+    /// first.
     fn wait_at_the_gate(&self, attempt: &mut Attempt) -> Option<Result<Appended, AppendError>> {
         loop {
             if self.host.gate.holds() {
@@ -263,7 +276,7 @@ impl History {
         }
     }
 
-    /// Compares responses with the model, in the order of the queue.
+    /// Checks the responses against the model, in queue order.
     fn settle(
         &mut self,
         log: &SqliteLog,
@@ -277,7 +290,7 @@ impl History {
             match response {
                 Err(AppendError::Stopped { reason }) => {
                     if self.host.disk().fired().is_empty() {
-                        return Err(format!("it stopped without a fault: {reason}"));
+                        return Err(format!("the log stopped without a fault: {reason}"));
                     }
                     self.model.unknown.push(append.clone());
                     stopped = true;
@@ -307,20 +320,21 @@ impl History {
             }
         }
         if stopped && log.stop_reason().is_none() {
-            return Err("it stopped, but does not say so".to_owned());
+            return Err("the log stopped but reports no stop reason".to_owned());
         }
         self.tell(&format!("{} appends, stopped: {stopped}", appends.len()));
         Ok(())
     }
 
+    /// Records an append that has an idempotency key, for later retries.
     fn remember(&mut self, append: &Append) {
         if append.idempotency.is_some() && !self.model.keyed.contains(append) {
             self.model.keyed.push(append.clone());
         }
     }
 
-    /// Repeats a request whose response was lost: decided again, unchanged, or with another body and
-    /// the same key.
+    /// Retries an earlier request under the same idempotency key: unchanged, with a different
+    /// request hash, or rebuilt on the current head.
     fn repeat(&mut self, log: &SqliteLog) -> Result<(), Broken> {
         if self.model.keyed.is_empty() {
             return Ok(());
@@ -345,30 +359,31 @@ impl History {
         let response = self.runtime.block_on(log.append(append.clone()));
         let keyed = self.model.keyed.len();
         let settled = self.settle(log, &[append], vec![response]);
-        // Later repetitions use the first form.
+        // Keep only the original form of the request for later retries.
         self.model.keyed.truncate(keyed);
         settled
     }
 
-    /// Waits until the sequencer is idle, because its work after a response would otherwise overlap
+    /// Waits until the sequencer is idle. Work that it does after responding would otherwise race
     /// with the next step.
     fn wait_until_idle(&mut self, log: &SqliteLog) {
-        // Refused, because no log has this entry.
+        // No log contains this head, so the appends are rejected and change nothing.
         let foreign = Head { position: Position::FIRST, leaf: Digest::ZERO };
         for _ in 0..2 {
             let _ = self.runtime.block_on(log.append(append_after(foreign, &["nothing"])));
         }
     }
 
-    /// Reads new entries, and an old one.
+    /// Checks the head, then reads one page from the first unread entry and one from a random
+    /// position.
     fn read(&mut self, log: &SqliteLog) -> Result<(), Broken> {
         self.wait_until_idle(log);
         let head = log.head();
         if log.stop_reason().is_none() && head.position.get() != self.model.len() {
-            return Err(format!("its head is {head:?}, {} were appended", self.model.len()));
+            return Err(format!("the head is {head:?}, {} were appended", self.model.len()));
         }
         if head.position.get() > self.model.len() {
-            return Err(format!("its head {head:?} is beyond what was acknowledged"));
+            return Err(format!("the head {head:?} is beyond what was acknowledged"));
         }
         self.seen = head;
         let new = self.model.witnessed().size + 1;
@@ -387,14 +402,15 @@ impl History {
         }
     }
 
+    /// Accepts a read error only if a fault has fired and the error does not claim corruption.
     fn read_failed(&mut self, error: &ReadError) -> Result<(), Broken> {
         let fired = self.host.disk().fired().clone();
         self.tell(&format!("not read: {error}"));
         self.report.reads_refused += 1;
         match error {
-            _ if fired.is_empty() => Err(format!("it is not read: {error}")),
+            _ if fired.is_empty() => Err(format!("read failed without a fault: {error}")),
             ReadError::Corrupt { .. } | ReadError::Chain(_) => {
-                Err(format!("an honest disk is read as corrupt: {error}"))
+                Err(format!("read reported an I/O fault as corruption: {error}"))
             }
             _ => Ok(()),
         }
@@ -412,14 +428,14 @@ impl History {
         }
     }
 
-    /// After a run in which no sync lied, the log has everything that was acknowledged, and
-    /// otherwise only appends that had no response yet.
+    /// Checks recovery when no lying sync can have lost data: the log has every acknowledged
+    /// append, and beyond those only appends whose result was unknown.
     fn after_an_honest_end(&mut self) -> Result<(), Broken> {
-        let log = self.open().map_err(|error| format!("it does not open again: {error}"))?;
-        let verified = log.verify_all().map_err(|error| format!("it is corrupt: {error}"))?;
-        let records = self.read_all(&log).map_err(|error| format!("it is not read: {error}"))?;
+        let log = self.open().map_err(|error| format!("reopening failed: {error}"))?;
+        let verified = log.verify_all().map_err(|error| format!("the log is corrupt: {error}"))?;
+        let records = self.read_all(&log).map_err(|error| format!("read failed: {error}"))?;
         if verified != log.head() || verified != head_of(&records) {
-            return Err(format!("it verifies to {verified:?}, its head is {:?}", log.head()));
+            return Err(format!("verified up to {verified:?}, but the head is {:?}", log.head()));
         }
         if u64::try_from(records.len()).unwrap() < self.model.len() {
             return Err(format!(
@@ -438,9 +454,9 @@ impl History {
         for append in std::mem::take(&mut self.model.keyed) {
             let key = append.idempotency.as_ref().unwrap();
             let outcome = self.runtime.block_on(log.outcome(&key.caller, &key.key));
-            let outcome = outcome.map_err(|error| format!("an outcome is not read: {error}"))?;
-            // If the result of an append without entries is unknown, its key shows whether it was
-            // stored.
+            let outcome = outcome.map_err(|error| format!("reading an outcome failed: {error}"))?;
+            // For an append without entries whose result was unknown, only the stored outcome shows
+            // whether it was committed.
             if append.entries.is_empty()
                 && self.model.stored(&append).is_none()
                 && outcome.is_some()
@@ -449,17 +465,18 @@ impl History {
             }
             if outcome.as_ref() != self.model.stored(&append) {
                 let stored = self.model.stored(&append);
-                return Err(format!("key {} keeps {outcome:?}, not {stored:?}", key.key));
+                return Err(format!("key {} has outcome {outcome:?}, not {stored:?}", key.key));
             }
             self.model.keyed.push(append);
         }
-        // Close the log properly, so that the next run starts with a synced disk.
+        // Close the log cleanly, so that the next run starts with a synced disk.
         drop(log);
         self.report.reopened += 1;
         Ok(())
     }
 
-    /// After a sync lied, lost entries must be found as corruption, or a witness must notice them.
+    /// Checks recovery after a lying sync and a power cut: losing witnessed entries must either
+    /// surface as an error or be detectable by the witness.
     fn after_a_lie(&mut self) -> Result<(), Broken> {
         let kept = self.model.witnessed();
         let log = match self.open() {
@@ -490,14 +507,14 @@ impl History {
         if u64::try_from(records.len()).unwrap() >= kept.size {
             return Ok(());
         }
-        // The witness knows a larger tree, so it notices the shorter log immediately. If the log
-        // continued to that size, it would have another root.
+        // The witness has seen a larger tree, so it detects the truncation immediately. Check that
+        // it still would if the log grew back to that size.
         self.report.noticed_by_a_witness += 1;
         self.outgrow(&log, kept)
     }
 
-    /// Appends until the log has as many entries as the witness saw. The witness must still notice
-    /// that it is another log.
+    /// Regrows the log to the size that the witness saw, and checks that its root differs from the
+    /// witnessed one.
     fn outgrow(
         &mut self,
         log: &SqliteLog,
@@ -509,9 +526,9 @@ impl History {
                 return Ok(());
             }
         }
-        let records = self.read_all(log).map_err(|error| format!("it is not read: {error}"))?;
+        let records = self.read_all(log).map_err(|error| format!("read failed: {error}"))?;
         if root_at(&records, kept.size) == Some(kept.root) {
-            return Err("another history has the root that a witness keeps".to_owned());
+            return Err("a forked log has the witnessed root".to_owned());
         }
         Ok(())
     }

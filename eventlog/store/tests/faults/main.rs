@@ -1,11 +1,13 @@
-//! Simulates logs on failing disks: thousands of histories, each from a seed. SQLite, the sequencer
-//! and its thread are real. Only the file system below SQLite is simulated.
+//! Deterministic fault simulation for the SQLite log. SQLite and the log's writer thread are real;
+//! only the file system beneath SQLite is simulated.
 //!
-//! Everything depends only on the seed.
+//! A *history* is a sequence of operations, disk faults and restarts that depends only on its seed.
+//! `history.rs` runs it and checks the invariants, `plan.rs` picks the faults, `model.rs` predicts
+//! the results, and `vfs.rs` and `disk.rs` simulate the host.
 //!
-//! A broken rule prints its seed. `STRONGROOM_SEED=n cargo test -p strongroom-store --test faults`
-//! runs only that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
-//! histories. `make test-all` has four times as many as `make test`.
+//! A failure prints its seed. `STRONGROOM_SEED=n cargo test -p strongroom-store --test
+//! faults` replays that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
+//! histories, which is about four times higher in `make test-all` than in `make test`.
 
 #![allow(
     clippy::unwrap_used,
@@ -35,7 +37,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use history::History;
 use report::Report;
 
-/// So many histories contain every fault.
+/// Enough histories for every kind of fault to occur.
 const MIN_HISTORIES: u64 = 600;
 const MAX_HISTORIES: u64 = 2500;
 
@@ -43,7 +45,8 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-/// Runs a history. After a broken rule, it returns the trace and the seed.
+/// Runs one history and returns its report and trace. The error contains the trace, the violated
+/// invariant and the seed.
 fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
     let mut history = History::new(seed);
     let result = history.run();
@@ -58,7 +61,7 @@ fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
     }
 }
 
-/// False syncs are noticed.
+/// Also checks that losses caused by a sync that falsely reported success are detectable.
 #[test]
 fn acknowledged_entries_survive_disk_faults() {
     if let Some(seed) = number("STRONGROOM_SEED") {
@@ -90,7 +93,7 @@ fn acknowledged_entries_survive_disk_faults() {
     });
     let broken = broken.into_inner().unwrap();
     let first = broken.iter().take(4).cloned().collect::<Vec<_>>().join("\n\n");
-    assert!(broken.is_empty(), "{} of {histories} histories broke a rule:\n{first}", broken.len());
+    assert!(broken.is_empty(), "{} of {histories} histories failed:\n{first}", broken.len());
     let total = total.into_inner().unwrap();
     println!("seeds 0 to {}: {total:#?}", histories - 1);
     if histories >= MIN_HISTORIES {

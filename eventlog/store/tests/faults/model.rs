@@ -1,4 +1,5 @@
-//! Predicts what a log must contain and return.
+//! An in-memory reference model of the log. `history.rs` uses it to predict each append's response
+//! and the log's contents after a crash.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +8,24 @@ use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
 use strongroom_store_testkit::end_of;
 
-/// All responses, and the appends whose result is unknown.
+/// The expected state of the log, plus the appends whose result is unknown.
 #[derive(Default)]
 pub(crate) struct Model {
     /// The entries that must be in the log.
     pub(crate) entries: Vec<RawEntry>,
     pub(crate) head: Head,
+    /// Stored responses by caller and idempotency key.
     keys: BTreeMap<(String, String), StoredOutcome>,
-    /// Appends that got the response [`AppendError::Stopped`]. Each is in the log completely or
-    /// not at all.
+    /// Appends that failed with [`AppendError::Stopped`]. Each was committed either entirely or not
+    /// at all.
     pub(crate) unknown: Vec<Append>,
-    /// Every append that had a key.
+    /// Every append that had an idempotency key.
     pub(crate) keyed: Vec<Append>,
-    /// The last acknowledged tree, which an honest witness keeps.
+    /// The Merkle tree of the entries read so far, which an honest witness would have seen.
     tree: Frontier,
 }
 
-/// The expected response.
+/// The response that the model predicts for an append.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ExpectedResponse {
     Appended(Head),
@@ -35,6 +37,7 @@ impl Model {
         u64::try_from(self.entries.len()).unwrap()
     }
 
+    /// Returns the outcome stored under the append's idempotency key, if any.
     pub(crate) fn stored(&self, append: &Append) -> Option<&StoredOutcome> {
         let key = append.idempotency.as_ref()?;
         self.keys.get(&(key.caller.clone(), key.key.clone()))
@@ -55,6 +58,7 @@ impl Model {
         }
     }
 
+    /// Adds an accepted append to the model, and returns the new head.
     fn make(&mut self, append: &Append) -> Head {
         let position = append.entries.first().map(|_| {
             self.head = end_of(append);
@@ -70,12 +74,13 @@ impl Model {
         self.head
     }
 
-    /// Compares a record with what must be at its position.
+    /// Checks a record against the expected entry at its position. Reading the next unseen entry
+    /// extends the witnessed tree.
     pub(crate) fn read(&mut self, record: &Record) -> Result<(), String> {
         let position = record.entry.position.get();
         let index = usize::try_from(position - 1).unwrap();
         let Some(expected) = self.entries.get(index) else {
-            return Err(format!("position {position} holds what nobody appended"));
+            return Err(format!("position {position} holds an unexpected entry"));
         };
         if record.bytes != expected.entry || record.payload != expected.payload {
             return Err(format!("position {position} holds another entry: {:?}", record.entry));
@@ -86,8 +91,9 @@ impl Model {
         Ok(())
     }
 
-    /// After a restart, finds out which unknown appends were stored. Returns how many were and were
-    /// not.
+    /// After a restart, determines which appends with an unknown result were committed. Returns
+    /// `(committed, not committed)`, or an error if the log has entries that no append accounts
+    /// for.
     pub(crate) fn resolve(&mut self, records: &[Record]) -> Result<(u64, u64), String> {
         let mut made = 0;
         let mut lost = 0;
@@ -113,11 +119,12 @@ impl Model {
         Ok((made, lost))
     }
 
-    /// The tree that a witness knows.
+    /// The latest tree head that a witness could have seen.
     pub(crate) fn witnessed(&self) -> TreeHead {
         self.tree.head()
     }
 
+    /// Whether an actual response matches the prediction.
     pub(crate) fn agrees(expected: &ExpectedResponse, got: &Result<Appended, AppendError>) -> bool {
         match (expected, got) {
             (ExpectedResponse::Appended(head), Ok(appended)) => appended.head == *head,
@@ -129,13 +136,13 @@ impl Model {
     }
 }
 
-/// The entry that this one names as the one before it.
+/// Returns the head that this entry claims to follow.
 fn before(pair: &RawEntry) -> Head {
     let entry = EntryRef::parse(&pair.entry).unwrap();
     Head { position: entry.position.previous().unwrap_or(Position::START), leaf: entry.prev }
 }
 
-/// `None` if there are fewer records.
+/// Returns the Merkle root of the first `size` records, or `None` if there are fewer.
 pub(crate) fn root_at(records: &[Record], size: u64) -> Option<Digest> {
     let first = records.get(..usize::try_from(size).unwrap())?;
     let mut tree = Frontier::new();

@@ -1,18 +1,22 @@
-//! Chooses what goes wrong in one run of a history.
+//! Randomly chooses the faults for one *run* of the simulation, which lasts from a start of the
+//! host to a power cut or kill.
 
 use crate::disk::{End, Fault};
 use crate::random::Random;
 
-/// From a start of the host to its end.
+/// The faults, length and ending of one run.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     pub(crate) faults: Vec<Fault>,
+    /// The number of random operations to perform on the log.
     pub(crate) steps: u64,
+    /// How the run ends, unless a fault ends it earlier.
     pub(crate) end: End,
 }
 
 impl Plan {
-    /// `lies` allows syncs that report success wrongly.
+    /// Draws a plan. `used` is the current disk usage in bytes, and `lies` allows syncs that
+    /// falsely report success.
     pub(crate) fn draw(random: &mut Random, used: usize, lies: bool) -> Self {
         let mut faults = Vec::new();
         match random.below(if lies { 12 } else { 9 }) {

@@ -1,4 +1,5 @@
-//! Random numbers from a seed, the same on every host. Not for secrets.
+//! A seeded pseudorandom generator for the fault and crash tests, reproducible on every platform.
+//! Not cryptographically secure.
 
 /// SplitMix64 (Steele, Lea, Flood 2014).
 pub(crate) struct Random(u64);
@@ -16,22 +17,23 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// `end` must not be 0.
+    /// Returns a number in `0..end`. Panics if `end` is 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.next() % end
     }
 
-    /// `len` must not be 0.
+    /// Returns an index in `0..len`. Panics if `len` is 0.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(u64::try_from(len).unwrap())).unwrap()
     }
 
+    /// Returns `true` with probability `1 / times`.
     pub(crate) fn once_in(&mut self, times: u64) -> bool {
         self.below(times) == 0
     }
 
-    /// From 1 to `most`. Small and large numbers are equally likely, so that faults hit early and
-    /// late calls alike.
+    /// Returns a number in `1..=most`, roughly log-uniformly, so that faults hit both early and
+    /// late calls.
     pub(crate) fn scaled(&mut self, most: u64) -> u64 {
         let bits = u64::from(64 - most.leading_zeros());
         let bits = 1 + self.below(bits);

@@ -1,35 +1,43 @@
-//! Counts what happened in many histories, to show that every fault came up. A *lie* is a sync that
-//! reported success, but made nothing durable.
+//! Coverage counters for the fault simulation, which show that every kind of fault and recovery
+//! path occurred.
+//!
+//! A *history* is one seeded simulation, and a *run* is the part of it between two restarts. A
+//! *lie* is a sync that reported success but persisted nothing.
 
 use std::collections::BTreeMap;
 
+/// Event counts for one history, or summed over many.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) histories: u64,
     pub(crate) runs: u64,
-    /// Runs in which a fault happened, by its name.
+    /// The number of runs in which each fault fired, by fault name.
     pub(crate) faults: BTreeMap<&'static str, u64>,
     pub(crate) appends: u64,
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
+    /// Retries that were rejected because their idempotency key was already used.
     pub(crate) repeats: u64,
     pub(crate) queue_full: u64,
+    /// Attempts to open the log twice that were locked out.
     pub(crate) second_writers: u64,
     pub(crate) reads: u64,
     pub(crate) reads_refused: u64,
     pub(crate) opens_refused: u64,
     pub(crate) openings_interrupted: u64,
+    /// Runs in which a fault made the log stop accepting appends.
     pub(crate) stops: u64,
     pub(crate) reopened: u64,
-    /// Appends with an unknown result that had been stored.
+    /// Appends with an unknown result that turned out to be committed.
     pub(crate) made_after_all: u64,
-    /// Appends with an unknown result that hadn't been stored.
+    /// Appends with an unknown result that turned out not to be committed.
     pub(crate) never_made: u64,
     pub(crate) lies_found_at_opening: u64,
     pub(crate) lies_found_by_verifying: u64,
     pub(crate) lies_found_by_appending: u64,
-    /// Logs that were valid after a lie, but had lost their last entries.
+    /// Logs that were valid after a lie but had lost their last entries.
     pub(crate) lies_cut_short: u64,
+    /// Those truncated logs that were shorter than a tree head that a witness had seen.
     pub(crate) noticed_by_a_witness: u64,
     pub(crate) lies_without_loss: u64,
 }
@@ -39,7 +47,8 @@ impl Report {
         *self.faults.entry(what).or_default() += 1;
     }
 
-    /// Without faults, the histories would prove nothing.
+    /// Asserts that every fault and key recovery path occurred, so that the simulation cannot pass
+    /// vacuously.
     pub(crate) fn assert_that_everything_happened(&self) {
         let kinds = [
             "failing read",
@@ -52,7 +61,7 @@ impl Report {
             "short read",
         ];
         for kind in kinds {
-            assert!(self.faults.contains_key(kind), "no {kind} came to pass");
+            assert!(self.faults.contains_key(kind), "no {kind} occurred");
         }
         let counted = [
             ("repeated requests", self.repeats),

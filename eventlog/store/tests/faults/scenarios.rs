@@ -1,4 +1,5 @@
-//! Faults that the histories found, as separate tests, and the simplest cases.
+//! Hand-written disk fault scenarios: the simplest cases, and regression tests for bugs that the
+//! randomized simulation found.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use tempfile::TempDir;
 use crate::disk::{End, Fault};
 use crate::vfs::Host;
 
+/// A simulated host with one log.
 struct Setup {
     host: Arc<Host>,
     _directory: TempDir,
@@ -30,7 +32,8 @@ impl Setup {
         self.host.disk().arm(vec![fault]);
     }
 
-    /// The log is dropped after its host ended, so later writes are lost.
+    /// Crashes and restarts the host. The log is dropped only afterwards, so it cannot flush
+    /// anything on close.
     fn end(&self, log: SqliteLog, end: End) {
         self.host.restart(end, Vec::new());
         drop(log);
@@ -50,7 +53,7 @@ fn a_failed_sync_stops_the_log_for_good() {
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
     setup.arm(Fault::SyncFails { at: 1, forgotten: true });
     for _ in 0..3 {
-        // The disk works again at the second sync, but the log doesn't try.
+        // Later syncs would succeed, but the log must not retry.
         let refused = log.append_blocking(append_after(log.head(), &["a"]));
         assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
     }
@@ -75,7 +78,8 @@ fn a_full_disk_stops_the_log_and_loses_nothing() {
     assert_eq!(log.verify_all().unwrap(), log.head());
 }
 
-/// SQLite reports "wal" before it commits the change, which is the first sync of a new log.
+/// SQLite reports journal mode "wal" before it commits that change, in a new log's first sync. If
+/// that sync fails, opening must fail.
 #[test]
 fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
     for forgotten in [true, false] {
@@ -83,7 +87,7 @@ fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
         setup.arm(Fault::SyncFails { at: 1, forgotten });
         let refused = setup.host.open(&StoreOptions::default()).map(|_| ());
         assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
-        // No call has this number, so nothing fails from now on.
+        // This fault is never reached, so it disarms the previous one.
         setup.arm(Fault::Kill { at: u64::MAX });
         let log = setup.open();
         log.append_blocking(append_after(log.head(), &["a"])).unwrap();
@@ -92,7 +96,8 @@ fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
     }
 }
 
-/// After the restart the system shows the commit whose sync failed, but will never write it.
+/// After a process restart, the OS cache still holds the commit whose sync failed, but the OS will
+/// never write it. Later commits that build on it must survive a power cut anyway.
 #[test]
 fn commits_after_a_forgotten_one_survive() {
     let setup = Setup::new();
@@ -103,7 +108,7 @@ fn commits_after_a_forgotten_one_survive() {
     setup.end(log, End::Kill);
     let log = setup.open();
     let shown = log.head().position.get();
-    assert_eq!(shown, 2, "the system still shows it");
+    assert_eq!(shown, 2, "the OS cache still holds the commit");
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
     setup.end(log, End::PowerCut);
     let log = setup.open();
@@ -111,7 +116,8 @@ fn commits_after_a_forgotten_one_survive() {
     assert_eq!(log.verify_all().unwrap(), log.head());
 }
 
-/// After the restart the log shows the commit whose sync failed, so it must be durable.
+/// A commit whose sync failed is visible after a process restart, so reopening must make it
+/// durable.
 #[test]
 fn what_a_restart_shows_is_durable() {
     let setup = Setup::new();
@@ -122,7 +128,7 @@ fn what_a_restart_shows_is_durable() {
     setup.end(log, End::Kill);
     let log = setup.open();
     assert_eq!(log.head().position.get(), 2);
-    // Nothing is appended, so no later sync makes it durable.
+    // Append nothing, so that no later sync can persist it.
     setup.end(log, End::PowerCut);
     assert_eq!(setup.open().head().position.get(), 2);
 }

@@ -1,5 +1,6 @@
-//! The index of SQLite's write-ahead log (WAL), which all connections of a host share. SQLite
-//! builds it again after the last connection was closed.
+//! Simulates SQLite's WAL index, the shared memory that all connections on a host use to coordinate
+//! access to the write-ahead log. It is discarded when the last connection closes, and SQLite then
+//! rebuilds it.
 
 use std::collections::BTreeMap;
 use std::io::Error;
@@ -10,29 +11,31 @@ use sqlite_vfs::wip::{WalIndex, WalIndexLock};
 
 use crate::gate::Gate;
 
+/// Size of one WAL index region in bytes.
 const REGION: usize = 32768;
-/// SQLite writes aligned words, which are never longer than this.
+/// Granularity of write-back in bytes. SQLite writes aligned words that are never longer than this.
 const PIECE: usize = 32;
 
+/// The WAL index of one database.
 #[derive(Default)]
 pub(crate) struct Shared {
-    /// The parts of the index, each with a version that grows at every change.
+    /// Each region's version, incremented on every change, and its contents.
     regions: BTreeMap<u32, (u64, Box<[u8]>)>,
-    /// For each slot the connections that hold it, and whether exclusively.
+    /// For each lock slot, the connections that hold it and in which mode.
     held: BTreeMap<u8, Vec<(u64, WalIndexLock)>>,
-    /// The connections that are open.
+    /// The number of open connections.
     connections: u64,
-    /// All connections so far. Each one's number is its id.
+    /// The number of connections ever opened, used to assign IDs.
     made: u64,
 }
 
-/// A connection's copy. `sqlite-vfs` always copies the whole index, so only the pieces that this
-/// connection changed are written back.
+/// One connection's view of the index. `sqlite-vfs` always copies the index wholesale, so only the
+/// pieces that this connection changed are written back.
 pub(crate) struct Index {
     id: u64,
     shared: Arc<Mutex<Shared>>,
     gate: Gate,
-    /// Version and contents of each region as this connection saw it last.
+    /// Each region's version and contents as this connection last saw them.
     seen: BTreeMap<u32, (u64, Box<[u8]>)>,
 }
 
@@ -73,7 +76,8 @@ impl WalIndex for Index {
     }
 
     fn lock(&mut self, slots: Range<u8>, lock: WalIndexLock) -> Result<bool, Error> {
-        // SQLite takes a shared lock before it reads.
+        // SQLite takes a shared lock before it reads, so this is where tests pause the log's writer
+        // thread.
         if lock == WalIndexLock::Shared {
             self.gate.pass();
         }
@@ -106,7 +110,8 @@ impl WalIndex for Index {
         let shared = self.shared.lock().unwrap();
         if let Some((version, bytes)) = shared.regions.get(&region) {
             let (seen, copy) = self.seen.entry(region).or_insert_with(|| (0, bytes.clone()));
-            // Unlocked changes of this connection stay until they are pushed.
+            // Copy only a newer version, so that changes made without a lock survive until they are
+            // pushed.
             if seen != version {
                 data.copy_from_slice(bytes);
                 copy.copy_from_slice(bytes);

@@ -1,4 +1,6 @@
-//! The simulated disks as a file system for SQLite. Only the lock file beside a log is a real file.
+//! A SQLite VFS (virtual file system) backed by simulated disks. Each [`Host`] owns one directory,
+//! and files are routed to hosts by path, so tests can run in parallel. Only the lock file next to
+//! a log is a real file.
 
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind};
@@ -13,7 +15,7 @@ use crate::disk::{Disk, End, Fault};
 use crate::gate::Gate;
 use crate::shared_memory::{Index, Shared};
 
-/// A disk, and the memory that its processes share.
+/// A simulated host: a disk and the memory that its processes share.
 pub(crate) struct Host {
     directory: String,
     disk: Mutex<Disk>,
@@ -21,7 +23,7 @@ pub(crate) struct Host {
     pub(crate) gate: Gate,
 }
 
-/// Lost when the host restarts.
+/// File locks and WAL indexes, which are lost when the host restarts.
 #[derive(Default)]
 struct Memory {
     locks: BTreeMap<String, Vec<(u64, LockKind)>>,
@@ -31,16 +33,18 @@ struct Memory {
 
 type Hosts = Mutex<BTreeMap<String, Arc<Host>>>;
 
+/// Returns the hosts by directory. Registers the VFS on first use.
 fn hosts() -> &'static Hosts {
     static HOSTS: OnceLock<Hosts> = OnceLock::new();
     HOSTS.get_or_init(|| {
-        // The default of this process, so that the product opens its log as usual.
+        // Make it the process's default VFS, so that production code opens the log unmodified.
         sqlite_vfs::register("strongroom-faults", Machinery, true).unwrap();
         Mutex::default()
     })
 }
 
 impl Host {
+    /// Creates a host that serves all files in `directory`, until [`Self::unregister`] is called.
     pub(crate) fn new(directory: &str, seed: u64) -> Arc<Self> {
         let host = Arc::new(Self {
             directory: directory.to_owned(),
@@ -56,16 +60,17 @@ impl Host {
         self.disk.lock().unwrap()
     }
 
-    /// See [`Disk::restart`]. The shared memory is lost too.
+    /// Calls [`Disk::restart`] and clears the shared memory.
     pub(crate) fn restart(&self, end: End, faults: Vec<Fault>) -> End {
         *self.memory.lock().unwrap() = Memory::default();
         self.disk().restart(end, faults)
     }
 
-    /// Opens the log of this host.
+    /// Opens this host's log.
     ///
-    /// The product rewrites an existing WAL without SQLite before it opens the log (`rewrite_wal`
-    /// in `eventlog/store/src/sqlite/schema.rs`). This step is simulated here.
+    /// Production code first rewrites any existing WAL directly, bypassing SQLite and therefore
+    /// this VFS (`rewrite_wal` in `eventlog/store/src/sqlite/schema.rs`). That step is simulated
+    /// here.
     pub(crate) fn open(&self, options: &StoreOptions) -> Result<SqliteLog, OpenError> {
         let path = format!("{}/log.db", self.directory);
         let written = self.disk().write_again(&format!("{path}-wal"));
@@ -73,11 +78,12 @@ impl Host {
         SqliteLog::open_with(path, options)
     }
 
-    /// Opens the log like a second process, while it is open.
+    /// Tries to open the log while it is already open, as a second process would.
     pub(crate) fn open_second(&self, options: &StoreOptions) -> Result<SqliteLog, OpenError> {
         SqliteLog::open_with(format!("{}/log.db", self.directory), options)
     }
 
+    /// Removes the host from the registry, so that its memory can be freed.
     pub(crate) fn scrap(&self) {
         hosts().lock().unwrap().remove(&self.directory);
     }
@@ -91,10 +97,12 @@ fn host_of(path: &str) -> Result<Arc<Host>, Error> {
 
 struct Machinery;
 
+/// An open file on a simulated host.
 pub(crate) struct Handle {
     host: Arc<Host>,
     name: String,
     id: u64,
+    /// The value of [`Disk::start`] when the file was opened.
     start: u64,
     writable: bool,
     lock: LockKind,
@@ -126,11 +134,12 @@ impl Vfs for Machinery {
     }
 
     fn temporary_name(&self) -> String {
-        // A log needs no temporary files, because its statements sort only what fits into memory.
+        // The log needs no temporary files, because its statements sort only data that fits in
+        // memory.
         "nowhere/temporary".to_owned()
     }
 
-    /// Always the same, because only the seed may decide what happens.
+    /// Returns constant bytes, so that behavior depends only on the seed.
     fn random(&self, buffer: &mut [i8]) {
         buffer.fill(7);
     }
@@ -147,6 +156,8 @@ impl Handle {
         self.start == self.host.disk().start()
     }
 
+    /// Moves this handle to the level `lock`. Returns `false` if SQLite's locking rules forbid
+    /// that.
     fn take(&mut self, lock: LockKind) -> bool {
         let mut memory = self.host.memory.lock().unwrap();
         let holders = memory.locks.entry(self.name.clone()).or_default();
@@ -189,7 +200,7 @@ impl DatabaseHandle for Handle {
     fn read_exact_at(&mut self, out: &mut [u8], offset: u64) -> Result<(), Error> {
         let offset = usize::try_from(offset).unwrap();
         let mut got = 0;
-        // Reads on until nothing comes, like SQLite's own code for Unix.
+        // Retry short reads until end of file, as SQLite's Unix VFS does.
         while got < out.len() {
             match self.host.disk().read(&self.name, offset + got, &mut out[got..], self.start)? {
                 0 => {

@@ -1,4 +1,4 @@
-//! Backups that are made while the server writes. Each must be one consistent state of the log.
+//! Tests that `pg_dump` and base backups taken under write load each restore to a consistent log.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use strongroom_store_testkit::{audit_all, verify_all};
 use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
 
-/// Checks that the backup has everything that was acknowledged before it began, and that the log
-/// can continue from there.
+/// Asserts that the restored log has every append acknowledged before the backup began, and accepts
+/// new appends.
 async fn check_backup(url: &str, before: &Acknowledged) {
     check(url, before).await;
     let log = open(url).await;
@@ -35,7 +35,7 @@ async fn a_dump_under_load_restores_into_a_fresh_database() {
     let file = file.to_str().unwrap();
     shared().program("pg_restore", &[arguments.as_slice(), &[file]].concat());
     check_backup(&fresh, &before).await;
-    // The triggers that protect the log were restored too.
+    // The append-only triggers were restored too.
     let refused =
         shared().try_sql("postgres", database(&fresh), "DELETE FROM strongroom_log.entries");
     assert!(refused.unwrap_err().contains("append-only"));
@@ -53,13 +53,13 @@ async fn a_base_backup_under_load_starts_as_a_server_of_its_own() {
     writer.acknowledges(100);
     check_backup(&restored.url("postgres", database(&url)), &before).await;
     writer.kill();
-    // The server may still commit what the writer sent before it died.
+    // Wait for the writer's sessions to end, because PostgreSQL may still commit what it had sent.
     let sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname = ";
     let sessions = format!("{sessions}'{}'", database(&url));
     while shared().sql("postgres", &sessions) != "0" {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    // The original isn't affected by changes of its copy.
+    // Appending to the copy did not affect the original.
     let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit_all(&mut audit).await.unwrap(), audit.head().await.unwrap());
     check(&url, &writer.acknowledged).await;

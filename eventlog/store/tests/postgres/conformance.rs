@@ -1,5 +1,5 @@
-//! Runs the conformance suite, the tests that every backend must pass, on PostgreSQL, and tests
-//! what only PostgreSQL can get wrong.
+//! Runs the conformance suite, which every storage backend must pass, against PostgreSQL. Also
+//! tests backend-specific behavior: JSON storage, the events view, paging and group commit.
 
 use sqlx::Connection;
 use sqlx::postgres::PgConnection;
@@ -13,6 +13,7 @@ use strongroom_store_testkit::{
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
+/// Opens a log in a new database on the shared server.
 async fn fresh(options: &StoreOptions) -> PostgresLog {
     PostgresLog::open(&shared().database(), options).await.unwrap()
 }
@@ -28,6 +29,7 @@ async fn postgres_conforms_with_one_append_a_batch() {
     suite(async || fresh(&options).await).await;
 }
 
+/// The key-value store lives in the log's database, and the read-only role cannot access it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_values_are_beside_the_log() {
     let cluster = Cluster::start();
@@ -47,6 +49,8 @@ async fn key_values_are_beside_the_log() {
     assert!(refused.contains("permission denied for schema strongroom_state"), "{refused}");
 }
 
+/// Payloads are hashed, so PostgreSQL must not normalize their whitespace, numbers, escapes or
+/// duplicate keys.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
     let log = fresh(&StoreOptions::default()).await;
@@ -71,7 +75,7 @@ async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }
 
-/// Programs that use postgres-es read this view.
+/// Consumers that use the `postgres-es` crate read this view.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_view_numbers_the_events_of_each_stream() {
     let url = shared().database();
@@ -98,7 +102,7 @@ async fn a_page_ends_with_the_record_that_fills_it() {
     for _ in 0..8 {
         log.append(append_payloads(log.head(), [long_payload(1_000_000)])).await.unwrap();
     }
-    // A page ends with the record that exceeds 4 MiB, here the fifth.
+    // A page ends with the record that takes it past 4 MiB, here the fifth.
     let first = log.head().position.get() - 7;
     let second = log.head().position.get() - 2;
     for (from, expected) in [(first, 5), (second, 3)] {
@@ -118,7 +122,7 @@ async fn a_url_opens_as_a_log_and_for_audit() {
     assert_eq!(audit.raw_after(1, 10).await.unwrap(), []);
 }
 
-/// Each append has its own batch.
+/// The batch size is 1, so duplicates must be detected across commits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
     let log = fresh(&StoreOptions { batch: 1, ..StoreOptions::default() }).await;
@@ -146,7 +150,7 @@ async fn appends_that_come_during_a_commit_share_the_next_one() {
     let url = shared().database();
     let log = open(&url).await;
     let mut other = PgConnection::connect(&url).await.unwrap();
-    // The first commit must wait for this lock.
+    // Block the first commit on a table lock.
     let lock = "BEGIN; LOCK TABLE strongroom_log.head IN EXCLUSIVE MODE";
     sqlx::raw_sql(lock).execute(&mut other).await.unwrap();
     let next = append_after(log.head(), &["a"]);
@@ -159,7 +163,7 @@ async fn appends_that_come_during_a_commit_share_the_next_one() {
     let next = append_after(head, &["b"]);
     head = end_of(&next);
     let second = log.append(next);
-    // Enough to prepare a commit for the second one alone.
+    // Give the log time to prepare a commit for the second append alone, which it must not do.
     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     let third = log.append(append_after(head, &["c"]));
     sqlx::raw_sql("ROLLBACK").execute(&mut other).await.unwrap();

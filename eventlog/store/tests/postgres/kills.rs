@@ -1,8 +1,9 @@
-//! Kills writers, sessions and servers at random moments. Every acknowledged append must be in the
-//! log once, and the log must be valid. The processes and signals are real.
+//! Crash test for the PostgreSQL log: kills the writer process, its session or the database server
+//! at random moments, using real processes and signals. The log must stay valid and contain every
+//! acknowledged append exactly once.
 //!
-//! A failure prints the seed of the moments. `STRONGROOM_SEED=n` sets another one. What the other
-//! processes do at such a moment can't be repeated.
+//! A failure prints the seed that chose the moments, and `STRONGROOM_SEED=n` overrides it. The seed
+//! does not control the other processes' timing, so a failure may not reproduce.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,19 +18,21 @@ use crate::random::Random;
 use crate::repetitions;
 use crate::writer::{Acknowledged, Writer, check};
 
-/// In each of them a writer is killed, and in some also a session or the server.
+/// Every round kills a writer, and some also kill a session or the server.
 const ROUNDS_OF_A_LOG: u64 = 25;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Ends all writing sessions, like an operator or a failover.
+/// Terminates the session that holds the log's lock, as an operator or a failover would.
 const END_SESSIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE
   locktype = 'advisory' AND database = (SELECT oid FROM pg_database
   WHERE datname = current_database())";
 
+/// What to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
     Writer,
-    /// The writer's session. The response to a commit is lost, whether it was made or not.
+    /// The writer's database session. An in-flight commit loses its response, whether or not it
+    /// succeeded.
     Session,
     Server,
 }
@@ -51,7 +54,7 @@ async fn survives_kills(seed: u64) {
     let cluster = Cluster::start();
     let mut killed: BTreeMap<String, u64> = BTreeMap::new();
     let mut total = 0;
-    // Two tests run this at the same time.
+    // Two tests call this concurrently, with different seeds.
     for log in 0..repetitions::part_or_all(1, 4) {
         let url = cluster.database();
         let mut acknowledged = Acknowledged::new();
@@ -75,7 +78,7 @@ async fn survives_kills(seed: u64) {
                         "{response:?} was acknowledged twice"
                     );
                 }
-                // After the other kills, the next writer is the first to open the log.
+                // After most writer kills, leave it to the next writer to reopen the log.
                 if random.index(4) == 0 || victim != Victim::Writer {
                     repeat_requests(&url, &mut acknowledged).await;
                 }
@@ -87,7 +90,8 @@ async fn survives_kills(seed: u64) {
     println!("killed: {killed:?}; {total} appends acknowledged");
 }
 
-/// Runs a writer until it is killed, and returns what it had acknowledged.
+/// Starts a writer and kills `victim` after `enough` acknowledgements, or sometimes kills the
+/// writer during startup. Returns the acknowledged appends.
 fn one_round(
     cluster: &Cluster,
     url: &str,
@@ -119,8 +123,8 @@ fn one_round(
     std::mem::take(&mut writer.acknowledged)
 }
 
-/// Repeats requests whose response was lost. They get the stored response, or are made now, but never
-/// twice.
+/// Retries each caller's last acknowledged request and the next one, which may have been in flight.
+/// Each must return its stored response or be applied now, but never twice.
 async fn repeat_requests(url: &str, acknowledged: &mut Acknowledged) {
     let log = crate::writer::open_when_free(url, TIMEOUT).await;
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
@@ -138,7 +142,7 @@ async fn repeat_requests(url: &str, acknowledged: &mut Acknowledged) {
         let position = match log.append(request(log.head(), &caller, next)).await {
             Err(AppendError::KeyUsed(kept)) => kept.position.unwrap(),
             Ok(made) => made.head.position,
-            other => panic!("{caller} {next} was under way, now it is {other:?}"),
+            other => panic!("{caller} {next} was in flight, now it is {other:?}"),
         };
         acknowledged.insert((caller, next, position.get()));
     }

@@ -1,4 +1,7 @@
-//! The log on a real PostgreSQL server. If PostgreSQL is missing, the tests fail.
+//! Integration tests for the PostgreSQL backend of the event log. They start real servers, and fail
+//! rather than skip if PostgreSQL is not installed.
+//!
+//! `cluster` manages the servers, and `writer` provides a child process that appends continuously.
 
 #![allow(
     clippy::unwrap_used,
@@ -30,8 +33,8 @@ use std::sync::OnceLock;
 use cluster::Cluster;
 use strongroom_store::{PostgresLog, StoreOptions};
 
-/// The tests share this server, and each has its own databases. Tests that kill a server start
-/// another one.
+/// Returns the server that tests share, each with its own databases. Tests that kill or reconfigure
+/// a server start their own.
 fn shared() -> &'static Cluster {
     static SHARED: OnceLock<Cluster> = OnceLock::new();
     SHARED.get_or_init(Cluster::start)
@@ -41,6 +44,7 @@ async fn open(url: &str) -> PostgresLog {
     PostgresLog::open(url, &StoreOptions::default()).await.unwrap()
 }
 
+/// Returns the database name in `url`.
 fn database(url: &str) -> &str {
     url.rsplit_once('/').unwrap().1
 }

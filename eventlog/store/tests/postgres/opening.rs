@@ -1,4 +1,5 @@
-//! Which databases and logins are accepted for a log.
+//! Tests the checks made when a PostgreSQL log is opened: durability settings, roles, passwords,
+//! connection poolers, the format version and integrity.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -16,6 +17,7 @@ use strongroom_store_testkit::verify_all;
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
+/// Asserts that opening the log fails, and returns the error.
 async fn refusal(url: &str, options: &StoreOptions) -> OpenError {
     match PostgresLog::open(url, options).await {
         Ok(_) => panic!("{url} was opened"),
@@ -23,10 +25,11 @@ async fn refusal(url: &str, options: &StoreOptions) -> OpenError {
     }
 }
 
+/// Asserts that opening fails with [`OpenError::Refused`] and a message containing `reason`.
 async fn is_refused(url: &str, reason: &str) {
     let error = refusal(url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::Refused(_)), "{error:?}");
-    assert!(error.to_string().contains(reason), "{error} does not say: {reason}");
+    assert!(error.to_string().contains(reason), "{error} does not contain: {reason}");
 }
 
 #[tokio::test]
@@ -57,7 +60,7 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     drop(log);
-    // The same server as a standby.
+    // Restarted as a standby, the server is rejected for writing but can still be audited.
     cluster.kill();
     fs::write(cluster.data().join("standby.signal"), "").unwrap();
     cluster.restart();
@@ -72,7 +75,7 @@ async fn a_login_without_power_over_the_tables_serves_the_log() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE owner LOGIN CREATEROLE");
     cluster.sql("postgres", "CREATE DATABASE ledger OWNER owner");
-    // The owner is not a superuser. It creates the roles and the tables.
+    // The owner, who is not a superuser, creates the roles and tables by opening the log.
     drop(open(&cluster.url("owner", "ledger")).await);
     cluster.sql(
         "ledger",
@@ -121,8 +124,8 @@ async fn a_password_comes_from_its_file_alone() {
     assert_eq!(audit.head().await.unwrap(), log.head());
 }
 
-/// Anybody who can connect can lock a log. The database unlocks it when they leave, but a pooler
-/// keeps the connection.
+/// Any role that can connect can take the log's advisory lock. PostgreSQL releases it on
+/// disconnect, but a pooler keeps the connection open and would leave the log locked.
 #[tokio::test]
 async fn a_pooler_is_refused_before_anything_is_locked() {
     let cluster = Cluster::start();
@@ -138,8 +141,8 @@ async fn a_pooler_is_refused_before_anything_is_locked() {
     drop(open(&url).await);
 }
 
-/// Imitates PgBouncer with `ignore_startup_parameters = options`. It keeps each connection to the
-/// server.
+/// Starts a proxy on a Unix socket in `directory` that imitates PgBouncer with
+/// `ignore_startup_parameters = options`. Returns its server connections, which it never closes.
 fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
     const SOCKET: &str = ".s.PGSQL.5432";
     let address = server.join(SOCKET);
@@ -151,7 +154,7 @@ fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
             let mut client = client.unwrap();
             let mut startup = first_message(&mut client);
             if startup.len() == 4 {
-                // It asked for TLS.
+                // Decline the client's `SSLRequest`.
                 client.write_all(b"N").unwrap();
                 startup = first_message(&mut client);
             }
@@ -167,7 +170,7 @@ fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
     connections
 }
 
-/// The first message has no type, only its length.
+/// Reads a startup-phase message, which has a length prefix but no type byte, and returns its body.
 fn first_message(client: &mut UnixStream) -> Vec<u8> {
     let mut length = [0; 4];
     client.read_exact(&mut length).unwrap();
@@ -176,7 +179,8 @@ fn first_message(client: &mut UnixStream) -> Vec<u8> {
     message
 }
 
-/// The protocol's version is followed by names and values, which end with a zero each.
+/// Rebuilds a startup message without the `options` parameter. The body is the protocol version
+/// followed by NUL-terminated names and values.
 fn without_options(startup: &[u8]) -> Vec<u8> {
     let parameters: Vec<_> = startup[4..].split(|byte| *byte == 0).collect();
     let mut message = startup[..4].to_vec();
@@ -189,6 +193,7 @@ fn without_options(startup: &[u8]) -> Vec<u8> {
     [length.as_slice(), &message].concat()
 }
 
+/// Percent-encodes a socket directory for use as a URL's host.
 fn escaped(directory: &Path) -> String {
     directory.display().to_string().replace('/', "%2F")
 }
@@ -200,7 +205,7 @@ async fn what_is_no_log_or_of_another_format_is_named() {
     let error = refusal(&url, &StoreOptions::default()).await;
     assert!(error.to_string().contains("permission denied"), "{error}");
     let grant = "GRANT USAGE ON SCHEMA strongroom_log TO strongroom_sequencer";
-    // Another test may have created the roles.
+    // Opening any log creates the server-wide roles, unless another test already has.
     drop(open(&shared().database()).await);
     shared().sql(database(&url), grant);
     let error = refusal(&url, &StoreOptions::default()).await;
@@ -233,7 +238,8 @@ async fn a_log_with_a_corrupt_end_or_tree_is_not_opened() {
         let error = refusal(&url, &StoreOptions::default()).await;
         assert!(matches!(error, OpenError::Corrupt(_)), "{change}: {error:?}");
     }
-    // A leaf below a full subtree isn't needed to continue. Its corruption is found when it is read.
+    // Opening doesn't need the leaves below a complete subtree, so their corruption is detected
+    // only when they are read.
     let zeros = "decode(repeat('00', 8192), 'hex')";
     let url =
         corrupt(&format!("leaf_tiles; UPDATE strongroom_log.leaf_tiles SET hashes = {zeros}"))
@@ -242,8 +248,8 @@ async fn a_log_with_a_corrupt_end_or_tree_is_not_opened() {
     assert!(error.contains("its tree: tile"), "{error}");
 }
 
-/// Creates a log of 300 entries, and changes it without its protection. `change` is a table, a
-/// semicolon, and SQL that changes this table. Returns the log's URL.
+/// Creates a log of 300 entries, tampers with it, and returns its URL. `change` has the form
+/// `table; SQL`, and the table's triggers are disabled before the SQL runs.
 async fn corrupt(change: &str) -> String {
     let url = shared().database();
     let log = open(&url).await;

@@ -1,9 +1,11 @@
-//! The database itself refuses wrong changes of a log, whatever program makes them. The triggers in
-//! `eventlog/store/src/postgres/schema.sql` allow new rows only together with a move of the head, and only
-//! the session that holds the log's lock can move it.
+//! Tests that the database itself rejects invalid changes to a log, whichever client attempts them.
 //!
-//! The head also has a *fencing token*, a number that grows each time a server opens the log. A batch with an
-//! older fencing token is refused.
+//! The `head` row holds the log's last position and hashes. The triggers in
+//! `eventlog/store/src/postgres/schema.sql` allow new rows only in a transaction that advances the
+//! head, and only the session that holds the log's advisory lock can advance it.
+//!
+//! The head also holds a fencing token, which increases each time a server opens the log. A batch
+//! with an older token is rejected.
 
 use strongroom_store::{AppendLog, PostgresAudit, ReadLog, StoreOptions};
 use strongroom_store_testkit::append_after;
@@ -11,15 +13,15 @@ use strongroom_store_testkit::{audit_all, verify_all};
 
 use crate::{database, open, shared};
 
-/// Takes the log's lock, as a server does.
+/// Takes the log's advisory lock, as a Strongroom server does.
 const LOCK: &str = "SELECT pg_advisory_lock(1397910631, 1);";
 
-/// Appends the entry `e` to a [`closed_log`], with the function that servers use.
+/// Appends the entry `e` to a [`closed_log`] through the SQL function that Strongroom servers call.
 const APPEND: &str = "SELECT strongroom_log.append(1, 1, (SELECT leaf FROM strongroom_log.head), 2,
   sha256('\\x00'::bytea || 'e'), sha256('r'), '{\"{}\"}', ARRAY['e'::bytea], '{}', '{}', '{}', '{}',
   '{}', '{}', '{}', '{}', '{}', '{}')";
 
-/// Returns the database of a closed log with one entry.
+/// Creates a log with one entry, closes it, and returns the database name.
 async fn closed_log() -> String {
     let url = shared().database();
     let log = open(&url).await;
@@ -28,10 +30,11 @@ async fn closed_log() -> String {
     database(&url).to_owned()
 }
 
+/// Asserts that running `sql` as `login` fails with an error containing `reason`.
 fn refused(login: &str, database: &str, sql: &str, reason: &str) {
     let response = shared().try_sql(login, database, sql);
     let error = response.expect_err(sql);
-    assert!(error.contains(reason), "{sql}\n{error}\ndoes not say: {reason}");
+    assert!(error.contains(reason), "{sql}\n{error}\ndoes not contain: {reason}");
 }
 
 #[tokio::test]
@@ -51,7 +54,7 @@ async fn nobody_changes_removes_or_truncates_what_is_stored() {
             format!("BEGIN; {LOCK} DELETE FROM strongroom_log.{table}; COMMIT"),
             format!("SET session_replication_role = replica; DELETE FROM strongroom_log.{table}"),
         ] {
-            // The superuser owns the tables.
+            // Even the superuser, who owns the tables, is rejected.
             refused("postgres", &database, &sql, "is append-only");
         }
     }
@@ -132,12 +135,14 @@ async fn a_move_of_the_head_has_exactly_its_entries() {
     }
     let other_leaf = transaction(&[move_head(2, "f"), entry(2)]);
     refused("postgres", &database, &other_leaf, "a leaf that is not");
-    // A new fencing token changes the head's row too, but leaves its position.
+    // Taking a fencing token also updates the head row, but doesn't advance it, so it permits no
+    // entries.
     let fencing_token = "SELECT strongroom_log.take_fencing_token();".to_owned();
     refused("postgres", &database, &transaction(&[fencing_token, entry(2)]), "entries came");
 }
 
-/// It must also hold the lock.
+/// The role that writes the log has no direct write access to the tables, and its functions require
+/// the lock.
 #[tokio::test]
 async fn the_sequencer_role_writes_only_by_its_function() {
     let database = closed_log().await;
@@ -164,7 +169,7 @@ async fn the_sequencer_role_writes_only_by_its_function() {
     // With the lock, the same statement succeeds.
     let with_lock = format!("{sequencer} {LOCK} {APPEND}");
     assert_eq!(shared().sql(&database, &with_lock).lines().last(), Some("t"));
-    // The same statement again. The head has moved.
+    // Repeating it returns false, because the head has moved.
     assert_eq!(shared().sql(&database, &with_lock).lines().last(), Some("f"));
 }
 
@@ -196,6 +201,7 @@ async fn readers_read_and_strangers_do_not() {
     assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 1);
 }
 
+/// A superuser can disable the triggers, but an audit then detects the tampering.
 #[tokio::test]
 async fn what_was_changed_with_the_protection_off_is_found() {
     for (change, says) in [

@@ -1,4 +1,5 @@
-//! A database with replicas: the log uses the primary, and confirms only what a replica has.
+//! Tests the log on replicated PostgreSQL: it connects only to the primary, and under synchronous
+//! replication acknowledges only commits that a replica has received.
 
 use std::time::{Duration, Instant};
 
@@ -12,12 +13,13 @@ use strongroom_store_testkit::append_after;
 use crate::cluster::Cluster;
 use crate::{database, open};
 
-/// The location of a database with these hosts, in this order.
+/// Builds a multi-host location: an unreachable host, then `hosts` in order.
 fn location(hosts: [&Cluster; 2], database: &str) -> LogLocation {
     let sockets = hosts.map(|host| host.socket().display().to_string().replace('/', "%2F"));
     format!("postgres://postgres@%2Fnowhere,{}/{database}", sockets.join(",")).parse().unwrap()
 }
 
+/// An arbitrary write to the key-value store.
 fn new_value() -> Vec<Change> {
     vec![Change::create("key".to_owned(), vec![1])]
 }
@@ -33,7 +35,8 @@ async fn of_several_hosts_the_only_primary_is_used() {
     let error = location.open(&options).await.err().unwrap();
     assert!(error.to_string().contains("both primaries"), "{error}");
 
-    // This replica gets nothing more, so whoever reads from it misses the entry.
+    // Make the copy a standby that receives no WAL, so any read sent to it would miss the new
+    // entry.
     other.kill();
     std::fs::write(other.data().join("standby.signal"), "").unwrap();
     other.restart();
@@ -50,25 +53,27 @@ async fn of_several_hosts_the_only_primary_is_used() {
     assert!(error.to_string().contains("no host is the primary"), "{error}");
 }
 
-/// Runs `commit`, and cancels its statement as soon as that waits for a replica.
+/// Runs `commit`, and cancels its statement as soon as it is waiting for a synchronous replica.
 async fn canceled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
     let cancel =
         "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     let canceling = async {
         let started = Instant::now();
         while cluster.sql("postgres", cancel) == "0" {
-            assert!(started.elapsed() < Duration::from_mins(1), "nothing waits for a replica");
+            assert!(started.elapsed() < Duration::from_mins(1), "no commit waited for a replica");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::join!(commit, canceling).0
 }
 
+/// If the wait for a replica is canceled, PostgreSQL commits locally and only emits a warning. A
+/// failover could lose that commit, so it must not be acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
     let cluster = Cluster::start();
     let url = cluster.database();
-    // The log must not depend on this setting.
+    // The log must see the warning even if the database's default suppresses it.
     let silence = format!("ALTER DATABASE {} SET client_min_messages = error", database(&url));
     cluster.sql("postgres", &silence);
     let log = open(&url).await;
@@ -97,7 +102,7 @@ async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
     let appended = canceled(&cluster, log.append(append)).await;
     let Err(AppendError::Stopped { reason }) = appended else { panic!("{appended:?}") };
     assert!(reason.contains("replica"), "{reason}");
-    // The primary has the entry, but neither a reader nor a repeated request gets it.
+    // The primary has the entry, but neither reads nor idempotent retries may expose it.
     assert_eq!(cluster.sql(database(&url), "SELECT position FROM strongroom_log.head"), "1");
     assert!(log.read_from(Position::FIRST, 10).await.unwrap().is_empty());
     assert!(log.outcome("caller", "key").await.is_err());

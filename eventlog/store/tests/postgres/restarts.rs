@@ -1,4 +1,5 @@
-//! Kills the PostgreSQL server while a log is written. Acknowledged appends must survive.
+//! Kills and restarts the PostgreSQL server while a writer process is appending. Acknowledged
+//! appends must survive.
 
 use strongroom_store::ReadLog;
 use strongroom_store_testkit::verify_all;
@@ -7,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::open;
 use crate::writer::{Acknowledged, Writer, check};
 
-/// The log stops when the server is killed.
+/// Each kill stops the writer's log, so every round starts a new writer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_opens_again_whole_after_its_server_is_killed() {
     let cluster = Cluster::start();

@@ -1,6 +1,8 @@
-//! Two processes on one database: one is active, the other waits. There must be no gap, no fork,
-//! and no lost acknowledgement. Whoever opens the log takes a new *fencing token*, and the database refuses
-//! batches of older ones.
+//! Tests active/standby failover between two processes on one database. A takeover must cause no
+//! gap, no fork and no loss of an acknowledged append.
+//!
+//! The *sequencer* is the log's single writer. Each process that opens the log takes a new fencing
+//! token, and the database rejects batches with older ones.
 
 use strongroom_store::{
     AppendError, AppendLog, Head, OpenError, PostgresLog, ReadLog, StoreOptions,
@@ -24,12 +26,12 @@ async fn a_second_sequencer_is_refused_while_the_first_lives() {
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }
 
-/// The writing session stays alive even if nothing is written.
+/// The writer's session must stay alive even if requests keep arriving but nothing is committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_stays_open_while_all_requests_are_refused() {
     let log = open(&shared().database()).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    // The database ends a session that was silent for ten seconds.
+    // Outlast the session's ten-second idle timeout.
     for _ in 0..14 {
         let refused = log.append(append_after(Head::EMPTY, &["a"])).await;
         assert!(matches!(refused, Err(AppendError::Conflict { .. })), "{refused:?}");
@@ -59,7 +61,8 @@ async fn when_the_active_one_is_killed_the_other_takes_over() {
     check(&url, &acknowledged).await;
 }
 
-/// Nobody ends the session. The server does, because it hears nothing from it.
+/// The old writer is frozen with SIGSTOP and never disconnects. PostgreSQL's idle timeout ends its
+/// session, which releases the lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
     let url = shared().database();
@@ -79,7 +82,8 @@ async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
     check(&url, &acknowledged).await;
 }
 
-/// After a lost response the log has stopped, because the commit may have been made.
+/// The log stays stopped after losing its session, because the last commit may or may not have
+/// succeeded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_session_stops_the_log_for_good() {
     let url = shared().database();
@@ -91,7 +95,7 @@ async fn a_lost_session_stops_the_log_for_good() {
     let refused = log.append(append_after(log.head(), &["a"])).await;
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
     assert!(log.stop_reason().is_some());
-    // Durable entries can still be read.
+    // Durable entries remain readable.
     assert_eq!(strongroom_store_testkit::verify(&log).await.len(), 1);
     let again = open(&url).await;
     let refused = log.append(append_after(log.head(), &["a"])).await;
@@ -100,7 +104,7 @@ async fn a_lost_session_stops_the_log_for_good() {
     assert_eq!(verify_all(&again).await.unwrap(), again.head());
 }
 
-/// Imitates a failover after which the old session still lives.
+/// Simulates a failover that the old session survives, by incrementing the token underneath it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_fencing_token_cannot_write() {
     let url = shared().database();

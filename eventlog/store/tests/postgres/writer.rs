@@ -1,4 +1,8 @@
-//! A writer as a separate process, which tests kill and stop with real signals.
+//! Runs a log writer in a child process, so that tests can kill or suspend it with real signals.
+//!
+//! [`Writer::start`] re-executes the test binary with only [`writer_process`] selected. The child
+//! appends continuously and reports each acknowledged append on stdout. After injecting a fault, a
+//! test calls [`check`] to verify that no acknowledged append was lost.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -15,13 +19,15 @@ use strongroom_store_testkit::{Shared, TreeTables, audit_all, count_outcomes, re
 
 use crate::cluster::signal;
 
+/// Environment variable that passes the database URL to the child.
 const LOG: &str = "STRONGROOM_POSTGRES_TEST_LOG";
+/// Environment variable that passes the writer's name, the prefix of its caller IDs.
 const NAME: &str = "STRONGROOM_POSTGRES_TEST_NAME";
-/// The tasks of a writer that append at the same time.
+/// Number of tasks that append concurrently in one writer process.
 const WRITERS: u64 = 16;
 const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The process that [`Writer::start`] starts. As a test it does nothing.
+/// Entry point of the child process of [`Writer::start`]. A no-op when run as an ordinary test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writer_process() {
     let Ok(url) = std::env::var(LOG) else { return };
@@ -38,14 +44,14 @@ async fn writer_process() {
     say("stopped");
 }
 
-/// One write call, so that a line is complete or missing.
+/// Reports a line to the parent, in a single write so that a kill cannot leave it truncated.
 fn say(line: &str) {
     std::io::stdout().lock().write_all(format!("says {line}\n").as_bytes()).unwrap();
 }
 
-/// Makes one request after the other until the log stops, and prints each acknowledged position.
+/// Appends numbered requests until the log stops, and reports each acknowledged position.
 async fn write(log: Arc<Shared>, caller: String) {
-    // The server may be gone before the first append.
+    // Resume after this caller's last stored request. The database may already be down.
     let Ok(first) = count_outcomes(&*log.log, &caller).await else { return };
     for number in first.. {
         match log.append(|head| request(head, &caller, number)).await {
@@ -59,10 +65,10 @@ async fn write(log: Arc<Shared>, caller: String) {
     }
 }
 
-/// Caller, number and position of acknowledged requests.
+/// The acknowledged appends, each as (caller, request number, log position).
 pub(crate) type Acknowledged = BTreeSet<(String, u64, u64)>;
 
-/// A running writer, and its output.
+/// Handle to a writer process. Dropping it kills the process.
 pub(crate) struct Writer {
     child: Child,
     lines: Receiver<String>,
@@ -70,6 +76,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
+    /// Spawns a writer for the database at `url`. It waits, as a standby, until the log is free.
     pub(crate) fn start(url: &str, name: &str) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "writer::writer_process", "--nocapture"])
@@ -81,7 +88,7 @@ impl Writer {
         let output = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
-                // The test runner prints the test's name before the first line.
+                // The test harness prints the test's name in front of the first line.
                 if let Some((_, message)) = line.split_once("says ") {
                     let _ = send.send(message.to_owned());
                 }
@@ -90,7 +97,7 @@ impl Writer {
         Self { child, lines, acknowledged: BTreeSet::new() }
     }
 
-    /// Returns its next line. `None` after it has ended.
+    /// Returns the child's next line, recording it if it is an acknowledgment. `None` after exit.
     fn next(&mut self) -> Option<String> {
         let line = self.lines.recv().ok()?;
         let mut words = line.split(' ');
@@ -103,20 +110,20 @@ impl Writer {
         Some(line)
     }
 
-    /// Waits until it has opened the log.
+    /// Waits until the writer has opened the log.
     pub(crate) fn serves(&mut self) {
-        while self.next().expect("it serves before it ends") != "serving" {}
+        while self.next().expect("the writer exited before it opened the log") != "serving" {}
     }
 
-    /// Waits until so many more appends were acknowledged.
+    /// Waits until `more` additional appends have been acknowledged.
     pub(crate) fn acknowledges(&mut self, more: usize) {
         let enough = self.acknowledged.len() + more;
         while self.acknowledged.len() < enough {
-            self.next().expect("it goes on");
+            self.next().expect("the writer exited early");
         }
     }
 
-    /// Waits until it ends because its log stopped, and reads the rest of its output.
+    /// Drains the writer's output, and asserts that it exited cleanly because its log stopped.
     pub(crate) fn stops(&mut self) {
         let mut last = String::new();
         while let Some(line) = self.next() {
@@ -126,12 +133,15 @@ impl Writer {
         assert!(self.child.wait().unwrap().success());
     }
 
+    /// Kills the writer with SIGKILL, and collects the acknowledgments that it had already
+    /// reported.
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
         while self.next().is_some() {}
         self.child.wait().unwrap();
     }
 
+    /// Sends the writer a signal, such as `STOP` or `CONT`.
     pub(crate) fn signal(&self, name: &str) {
         signal(name, &[self.child.id()]);
     }
@@ -144,8 +154,8 @@ impl Drop for Writer {
     }
 }
 
-/// Checks that the log is valid, with its tree, and has every acknowledged append
-/// exactly once, with its outcome.
+/// Verifies the log and its Merkle tree, and asserts that every acknowledged append is stored at
+/// its acknowledged position, together with its idempotency outcome.
 pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
     let mut audit = PostgresAudit::open_read_only(url, &StoreOptions::default()).await.unwrap();
     let head = audit_all(&mut audit).await.unwrap();
@@ -160,7 +170,7 @@ pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
         let Some(last) = page.last() else { break };
         after = last.stored_position;
         for row in page {
-            // A test may have appended other entries.
+            // Skip the entry that `backup.rs` appends directly, which is not a numbered request.
             if row.payload.starts_with(b"[{\"test\":\"later") {
                 continue;
             }
@@ -169,7 +179,7 @@ pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
         }
     }
     let missing: Vec<_> = acknowledged.difference(&stored).collect();
-    assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
+    assert!(missing.is_empty(), "acknowledged, but not stored: {missing:?}");
     let outcomes = audit.outcomes(Position::START).await.unwrap();
     let outcomes: std::collections::BTreeMap<_, _> =
         outcomes.iter().map(|kept| (kept.idempotency.name(), kept)).collect();
@@ -179,7 +189,8 @@ pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
     }
 }
 
-/// Reads one snapshot, because a server may be writing.
+/// Compares the stored Merkle tree with the entries. Reads both from one database snapshot, because
+/// a writer may still be appending.
 async fn check_tree(url: &str) -> Result<(), sqlx::Error> {
     let mut db = PgConnection::connect(url).await?;
     let mut snapshot = db.begin_with("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
@@ -198,7 +209,7 @@ async fn check_tree(url: &str) -> Result<(), sqlx::Error> {
     Ok(())
 }
 
-/// Waits until the log is free and the database responds, as a standby does.
+/// Opens the log as a standby server does: retries while it is locked or the database is down.
 pub(crate) async fn open_when_free(url: &str, timeout: std::time::Duration) -> PostgresLog {
     let start = std::time::Instant::now();
     loop {

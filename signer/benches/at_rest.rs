@@ -1,11 +1,12 @@
-//! Measures opening a key share with each kind of key-encryption key, as a ratio to opening it with
-//! a key in memory. Ratios differ less between hosts than times.
+//! Benchmarks decrypting a key share at rest under each kind of key-encryption key (KEK). Results
+//! are ratios to decrypting with an in-memory key, because ratios vary less between hosts than
+//! times.
 //!
-//! Each file of a signer has its own data key, which is encrypted with the key-encryption key. So a
-//! token or Vault is asked for each share, but a passphrase's key is derived only once, at the start.
+//! Signers use envelope encryption: each file has its own data key, wrapped by the KEK. Every read
+//! therefore calls the HSM or Vault, whereas a passphrase's KEK is derived only once, at startup.
 //!
-//! The token is SoftHSM and the Vault is the one of scripts/vault, both on this host. A network
-//! adds its delay to each call.
+//! The HSM is SoftHSM and Vault comes from `scripts/vault`. Both run locally; a remote one adds
+//! network latency to every call.
 
 #![allow(
     clippy::unwrap_used,
@@ -38,8 +39,9 @@ use strongroom_secrets::{IfExists, KeySource, Sealer, Secret};
 use strongroom_vault::{Vault, VaultConfig};
 use vault::TestVault;
 
+/// Environment variable with the working directory. Set only after the re-exec in `with_hsm`.
 const HOME: &str = "STRONGROOM_BENCH_HOME";
-/// The length of a FROST share of a 2-of-3 key.
+/// Dummy data with the length of a FROST share of a 2-of-3 key.
 const SHARE: [u8; 400] = [7; 400];
 const ROUNDS: usize = 5;
 
@@ -56,8 +58,8 @@ fn main() {
     }
 }
 
-/// Creates a token and starts this program again, because SoftHSM reads the token's place from the
-/// environment.
+/// Initializes a SoftHSM token and re-executes this binary with `SOFTHSM2_CONF` set, because
+/// SoftHSM takes the token's location from the environment.
 fn with_hsm() {
     let home = tempfile::tempdir().unwrap();
     let configuration = home.path().join("softhsm2.conf");
@@ -77,6 +79,7 @@ fn with_hsm() {
     panic!("{}", again.env("SOFTHSM2_CONF", &configuration).env(HOME, path).exec());
 }
 
+/// Measures the baseline and each kind of KEK, and prints the results.
 fn compare(home: &Path) {
     let vault = TestVault::start();
     vault.make_kek("kek");
@@ -116,6 +119,7 @@ fn compare(home: &Path) {
     fs::remove_dir_all(home).unwrap();
 }
 
+/// Prints a time and its ratio to the baseline `bare`.
 fn line(name: &str, time: Duration, bare: Duration) {
     let tenths = time.as_nanos().saturating_mul(10) / bare.as_nanos().max(1);
     let whole = tenths / 10;
@@ -125,7 +129,7 @@ fn line(name: &str, time: Duration, bare: Duration) {
     stdout().write_all(text.as_bytes()).unwrap();
 }
 
-/// The time of one call, from the fastest of several rounds.
+/// Returns the mean time per call in the fastest of `ROUNDS` rounds of `times` calls.
 fn best(times: u32, mut open: impl FnMut()) -> Duration {
     let round = |open: &mut dyn FnMut()| {
         let started = Instant::now();
@@ -135,7 +139,7 @@ fn best(times: u32, mut open: impl FnMut()) -> Duration {
     (0..ROUNDS).map(|_| round(&mut open)).min().unwrap()
 }
 
-/// Reads the file and decrypts it with a key in memory.
+/// Measures the baseline: reading a file and decrypting it with an in-memory key.
 fn bare() -> Duration {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("share");
@@ -149,6 +153,7 @@ fn bare() -> Duration {
     })
 }
 
+/// Measures reading and decrypting a share file whose data key is wrapped by `source`.
 fn opening(source: &KeySource, times: u32) -> Duration {
     let home = tempfile::tempdir().unwrap();
     let sealer = Sealer::create_under(home.path(), source).unwrap();
@@ -159,6 +164,7 @@ fn opening(source: &KeySource, times: u32) -> Duration {
     })
 }
 
+/// Measures opening the sealer, which for a passphrase includes the key derivation.
 fn deriving(source: &KeySource) -> Duration {
     let home = tempfile::tempdir().unwrap();
     Sealer::create_under(home.path(), source).unwrap();

@@ -1,9 +1,9 @@
-//! Measures signatures and key generation through `HsmToken` against bare PKCS#11 calls, with one
-//! session and with eight. `HsmToken` adds a check of the key's attributes, low s, and verification.
-//! Prints ratios of wall time and of processor time, because ratios differ less between hosts
-//! than times.
+//! Benchmarks signing (on one session and on eight) and key generation through `HsmToken` ("ours")
+//! against raw PKCS#11 calls ("bare"), on SoftHSM. `HsmToken` adds a check of the key's attributes,
+//! low-S normalization and signature verification. Prints ratios of wall time and CPU time, because
+//! ratios vary less between hosts than times.
 //!
-//! Each measurement runs in its own process, because a process can open a token only once.
+//! Each measurement runs in a child process, because a process can open a token only once.
 
 use std::{
     env, fs, io::Write, num::NonZeroUsize, os::unix::fs::PermissionsExt, path::Path,
@@ -24,16 +24,19 @@ use uuid::Uuid;
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
 const MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";
-/// The variable that tells a process which measurement to run.
+/// Environment variable that selects the measurement that a child process runs.
 const SIDE: &str = "STRONGROOM_BENCH_SIDE";
+/// Environment variable with the directory that holds the token and its PIN file.
 const HOME: &str = "STRONGROOM_BENCH_HOME";
 const ID: Uuid = Uuid::from_u128(1);
 const ROUNDS: usize = 5;
+/// Signatures per thread.
 const SIGNATURES: u32 = 400;
-/// Number of sessions in the second measurement.
+/// Number of sessions, and threads, in the concurrent measurement.
 const MANY: u32 = 8;
-/// Keys to generate of each kind.
+/// Number of keys generated per measurement.
 const KEYS: u32 = 10;
+/// The DER-encoded OID of secp256k1 (1.3.132.0.10).
 const SECP256K1: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a];
 
 fn main() -> Outcome<()> {
@@ -51,12 +54,13 @@ fn main() -> Outcome<()> {
     })
 }
 
+/// Prints a child's result for the parent to parse.
 fn report(spent: Spent) -> Outcome<()> {
     writeln!(std::io::stdout(), "{} {}", spent.wall, spent.processor)?;
     Ok(())
 }
 
-/// Nanoseconds for one operation.
+/// Wall time and CPU time per operation, in nanoseconds.
 #[derive(Clone, Copy)]
 struct Spent {
     wall: u128,
@@ -66,6 +70,7 @@ struct Spent {
 impl Spent {
     const MOST: Self = Self { wall: u128::MAX, processor: u128::MAX };
 
+    /// Averages the elapsed time and the total CPU time `processor` over `times` operations.
     fn since(started: Instant, processor: u128, times: u32) -> Self {
         let times = u128::from(times);
         Self { wall: started.elapsed().as_nanos() / times, processor: processor / times }
@@ -78,9 +83,9 @@ impl Spent {
     }
 }
 
-/// Nanoseconds that this thread has run.
+/// Returns this thread's CPU time in nanoseconds.
 fn processor() -> Outcome<u128> {
-    // The kernel counts the time when the thread leaves the processor.
+    // The kernel updates the counter when the thread is descheduled.
     thread::yield_now();
     let text = fs::read_to_string("/proc/thread-self/schedstat")?;
     Ok(text.split(' ').next().ok_or("no schedstat")?.parse()?)
@@ -91,7 +96,8 @@ fn ratio(ours: u128, bare: u128) -> String {
     format!("{}.{:02}", percent / 100, percent % 100)
 }
 
-/// Runs each closure on its own thread. A closure returns how many operations it did.
+/// Runs each closure on its own thread and returns the cost per operation. Each closure returns the
+/// number of operations that it performed.
 fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Spent> {
     let start = Instant::now();
     let (times, spent) = thread::scope(|scope| -> Outcome<(u32, u128)> {
@@ -111,6 +117,7 @@ fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Spen
     Ok(Spent::since(start, spent, times))
 }
 
+/// The parent process: initializes a token, runs each measurement in children, and prints the best.
 fn compare() -> Outcome<()> {
     let home = tempfile::tempdir()?;
     let configuration = home.path().join("softhsm2.conf");
@@ -181,10 +188,10 @@ fn open(home: &Path, sessions: u32) -> Outcome<HsmToken> {
     Ok(hsm)
 }
 
-/// Signs through `HsmToken` on this many threads.
+/// Measures signing through `HsmToken`, with one session per thread.
 fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
     let hsm = open(home, threads)?;
-    // The key stays in the token for the next rounds, and `bare` uses it too.
+    // The key stays in the token, where later rounds and `bare` reuse it.
     let key = match hsm.generate(KeyKind::Secp256k1, ID, "bench") {
         Err(HsmError::KeyExists { .. }) => hsm.public_key(KeyKind::Secp256k1, ID)?,
         made => made?,
@@ -201,6 +208,7 @@ fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
     on_threads((0..threads).map(work).collect())
 }
 
+/// Measures key generation through `HsmToken`.
 fn ours_making(home: &Path, kind: KeyKind) -> Outcome<Spent> {
     let hsm = open(home, 1)?;
     let start = Instant::now();
@@ -217,7 +225,7 @@ fn digest(number: u32) -> [u8; 32] {
     digest
 }
 
-/// Logs in. Returns the module too, because dropping it unloads the library.
+/// Opens a logged-in session. Also returns the module, because dropping it unloads the library.
 fn logged_in() -> Outcome<(Pkcs11, Session)> {
     let module = Pkcs11::new(MODULE)?;
     module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
@@ -227,7 +235,7 @@ fn logged_in() -> Outcome<(Pkcs11, Session)> {
     Ok((module, session))
 }
 
-/// Signs with `C_SignInit` and `C_Sign` alone.
+/// Measures signing with only `C_SignInit` and `C_Sign`. Uses the key that `ours` created.
 fn bare(threads: u32) -> Outcome<Spent> {
     let (module, session) = logged_in()?;
     let slot = *module.get_slots_with_initialized_token()?.first().ok_or("no token")?;
@@ -248,7 +256,7 @@ fn bare(threads: u32) -> Outcome<Spent> {
     on_threads(sessions.into_iter().map(work).collect())
 }
 
-/// Generates keys with `C_GenerateKeyPair` alone.
+/// Measures key generation with only `C_GenerateKeyPair`.
 fn bare_making(rsa: bool) -> Outcome<Spent> {
     let (_module, session) = logged_in()?;
     let start = Instant::now();

@@ -1,7 +1,9 @@
-//! Measures our threshold ECDSA against the bare library, as a ratio, because ratios differ less
-//! between hosts than times. Our rounds add encoding, encryption for each receiver, and checks,
-//! while the bare library passes its structs by reference. Both do the work of all parties in one
-//! thread. Also measures what it costs to sign for a client's address, whose key is a child of the shared one.
+//! Benchmarks our threshold ECDSA rounds (DKG, signing, refresh) against calling the library
+//! directly. Results are ratios, because ratios vary less between hosts than times.
+//!
+//! Our rounds add encoding, per-receiver encryption and validation, while the bare library passes
+//! its structs by reference. Both run all parties on one thread. The benchmark also measures the
+//! overhead of signing for a client's address, whose key is derived from the MPC key.
 //!
 //! For one size: `cargo bench -p strongroom-signer --bench threshold -- 2-of-3`
 
@@ -33,6 +35,7 @@ const SIZES: [(u16, u16); 4] = [(2, 3), (3, 5), (5, 7), (7, 10)];
 const DIGEST: [u8; 32] = [7; 32];
 
 type Shares = BTreeMap<u16, Arc<dyn KeyShare>>;
+/// Each participant's state and outgoing messages at the start of a protocol.
 type Started = BTreeMap<u16, (Box<dyn Round>, RoundOutput)>;
 
 fn main() -> Outcome<()> {
@@ -48,7 +51,7 @@ fn main() -> Outcome<()> {
         let (ours, shares) = timed(|| make(threshold, participant_count, &keys))?;
         let (alone, parties) = timed(|| bare::make(threshold, participant_count))?;
         say(&size, "DKG", ours, "bare library", alone)?;
-        // The fastest of six rounds counts, because the first one fills caches.
+        // Take the fastest of six runs, because the first one warms the caches.
         let mut ours = Duration::MAX;
         let mut child = Duration::MAX;
         let mut alone = Duration::MAX;
@@ -67,6 +70,7 @@ fn main() -> Outcome<()> {
     Ok(())
 }
 
+/// Prints our time for an operation, the time `other` that it is compared with, and their ratio.
 fn say(size: &str, what: &str, ours: Duration, against: &str, other: Duration) -> Outcome<()> {
     let percent = ours.as_micros().saturating_mul(100).checked_div(other.as_micros()).unwrap_or(0);
     writeln!(
@@ -96,8 +100,8 @@ fn context(round: u16, sender: u16, receiver: u16) -> MessageContext<'static> {
     }
 }
 
-/// Runs all participants to the end. Each message is encrypted by its sender and decrypted by its
-/// receiver.
+/// Runs all participants to completion, encrypting and decrypting each private message. Returns the
+/// new shares, or none for a signing session.
 fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
     let mut waiting = BTreeMap::new();
     let mut sent = BTreeMap::new();
@@ -151,6 +155,7 @@ fn plan(own_id: u16, threshold: u16, participant_count: u16) -> CeremonyPlan {
     CeremonyPlan { id: [1; 32], own_id, participants, threshold, joining: None, helpers }
 }
 
+/// Runs the DKG.
 fn make(
     threshold: u16,
     participant_count: u16,
@@ -163,6 +168,7 @@ fn make(
     run((1..=participant_count).map(start).collect::<Result<_, _>>()?, keys)
 }
 
+/// Signs with the first `threshold` shares, for the child key at `path` or else the MPC key itself.
 fn sign(
     shares: &Shares,
     threshold: u16,

@@ -1,4 +1,6 @@
-//! Tests `strongroom-signer offline restore` in a terminal (`script` of util-linux).
+//! Tests that `strongroom-signer offline restore`, which restores a key from a typed mnemonic,
+//! leaves no trace of the mnemonic on the terminal. The pseudo-terminal comes from util-linux's
+//! `script`.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers fail like the test itself")]
 
@@ -9,13 +11,16 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// A test vector of BIP 39.
+/// A BIP 39 test vector.
 const MNEMONIC: &str =
     "legal winner thank year wave sausage worth useful legal winner thank yellow";
+/// The escape sequence that switches to the terminal's alternate screen.
 const OPEN_SECOND_SCREEN: &str = "\x1b[?1049h";
+/// Clears the screen and the scrollback, then leaves the alternate screen.
 const WIPE_SECOND_SCREEN: &str = "\x1b[2J\x1b[3J\x1b[?1049l";
 
-/// Types the words when the program asks for them. Returns everything that the terminal got.
+/// Runs the command with `redirection` appended, and types `words` at the prompt. Returns
+/// everything written to the terminal.
 fn restore(words: &str, redirection: &str) -> String {
     let home = tempfile::tempdir().unwrap();
     let passphrase = home.path().join("passphrase");
@@ -35,7 +40,7 @@ fn restore(words: &str, redirection: &str) -> String {
     let mut screen = BufReader::new(terminal.stdout.take().unwrap());
     let mut shown = String::new();
     while !shown.contains("Type the words") && screen.read_line(&mut shown).unwrap() > 0 {}
-    // The program has ended if it refused.
+    // The write may fail if the command has already refused to run and exited.
     let _ = writeln!(keyboard, "{words}");
     screen.read_to_string(&mut shown).unwrap();
     terminal.wait().unwrap();

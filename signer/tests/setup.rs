@@ -1,4 +1,7 @@
-//! Tests `strongroom-signer setup` and `pin` as an operator runs them.
+//! Runs `strongroom-signer setup` and `pin` as an operator would.
+//!
+//! `setup` creates a signer's configuration and identity, and an *enrollment file* with its public
+//! keys. `pin` then tells the signer which log (by genesis hash) and which server TLS key to trust.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers fail like the test itself")]
 
@@ -22,6 +25,7 @@ use strongroom_signer::{
 
 const PASSPHRASE: &str = "canary-passphrase-7f3a";
 
+/// Runs the binary in `home` with these arguments and `--config signer.toml`.
 fn run(home: &Path, words: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_strongroom-signer"))
         .args(words)
@@ -31,7 +35,7 @@ fn run(home: &Path, words: &[&str]) -> Output {
         .unwrap()
 }
 
-/// Runs `setup` with a passphrase that the operator chose, in a file with this mode.
+/// Runs `setup` with an existing passphrase file that has the permissions `mode`.
 fn setup(home: &Path, name: &str, mode: u32) -> Output {
     let file = home.join("signer.passphrase");
     fs::write(&file, format!("{PASSPHRASE}\n")).unwrap();
@@ -39,6 +43,7 @@ fn setup(home: &Path, name: &str, mode: u32) -> Output {
     run(home, &["setup", name])
 }
 
+/// The process's stdout followed by its stderr.
 fn told(output: &Output) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
@@ -46,7 +51,7 @@ fn told(output: &Output) -> String {
 #[test]
 fn setup_writes_the_enrollment_file_of_a_configured_signer() {
     let home = tempfile::tempdir().unwrap();
-    // An earlier run has failed, and left an empty enrollment file.
+    // Simulate an earlier run that failed and left an empty enrollment file.
     fs::write(home.path().join("zurich-1.enrollment"), "").unwrap();
     let output = run(home.path(), &["setup", "zurich-1", "--address", "zurich.example:4000"]);
     assert!(output.status.success(), "{}", told(&output));
@@ -78,6 +83,7 @@ fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
     assert!(!(told(&second) + &told(&exposed)).contains(PASSPHRASE));
 }
 
+/// The server's key can be rotated, but the genesis hash is pinned only once.
 #[test]
 fn only_the_servers_key_can_be_pinned_again() {
     let home = tempfile::tempdir().unwrap();

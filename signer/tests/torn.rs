@@ -1,7 +1,8 @@
-//! Tests a signer's journal and copy of the log as a crash may leave them: cut after every line,
-//! and at every byte of the last record. The files are from the whole life of a signer, during
-//! which a log with every kind of event was written. `hostile/restarts/life.rs` in `tests/`
-//! recorded them.
+//! Tests recovery from torn writes. A signer's journal and log copy are truncated as a crash might
+//! leave them: after every line, and at every byte of the last record.
+//!
+//! The files in `tests/life` come from a real signer that followed a log with every kind of event.
+//! `tests/tests/e2e/hostile/restarts/life.rs` records them.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,8 +26,9 @@ use strongroom_signer::{
 /// The recorded log has at least this many entries.
 const ENTRIES: usize = 180;
 
-/// The files that a signer had at the end of its life.
+/// The recorded files, and a scratch directory in which to open truncated versions of them.
 struct Life {
+    /// The log copy, with two lines per entry: the entry and its payload.
     copy: Vec<u8>,
     journal: Vec<u8>,
     /// For each entry, the byte offset at which its payload ends, and the head after it.
@@ -63,13 +65,14 @@ impl Life {
         self
     }
 
+    /// Writes a file in the scratch directory, and returns its path.
     fn file(&self, name: &str, bytes: &[u8]) -> PathBuf {
         let path = self.home.path().join(name);
         std::fs::write(&path, bytes).unwrap();
         path
     }
 
-    /// The identity of the first signer in the governance configuration.
+    /// The trust anchor of the first signer in the genesis entry's governance configuration.
     fn pinned(&self) -> TrustAnchor {
         let payload = self.copy.split(|byte| *byte == b'\n').nth(1).unwrap();
         let command = Payload::parse(payload).unwrap().elements()[0];
@@ -85,12 +88,13 @@ impl Life {
         }
     }
 
-    /// Opens a copy of the log with these bytes, and returns its head. `acknowledged` is the
-    /// journal's last head.
+    /// Opens a log copy with these bytes as a starting signer does, and returns its head.
+    /// `acknowledged` is the last head recorded in the journal.
     fn follow(&self, bytes: &[u8], acknowledged: Head) -> Result<Head, FollowError> {
         self.follow_from(None, bytes, acknowledged).map(|follower| follower.head())
     }
 
+    /// Like [`Self::follow`], but may start from a snapshot, and returns the follower.
     fn follow_from(
         &self,
         snapshot: Option<ReplayedState>,
@@ -103,18 +107,20 @@ impl Life {
         Follower::open(&path, journal, self.pinned(), after_all_entries, snapshot)
     }
 
-    /// The bytes at which the last entry begins and ends, and the head before it.
+    /// The start and end offsets of the last entry, and the head before it.
     fn last(&self) -> (usize, usize, Head) {
         let [.., (begin, head_before), (end, _)] = self.ends[..] else { panic!() };
         (begin, end, head_before)
     }
 }
 
-/// Uses the same code as a start, because a crash may have left any entry as the last one.
+/// A crash may leave any entry as the last one, so the startup code must accept every prefix of the
+/// log.
 #[test]
 fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
     let life = Life::load();
-    // Each start replays the whole log. The next test starts after every entry, from a snapshot.
+    // Each start replays the log from the beginning, so quick runs sample the prefixes. The next
+    // test covers all of them, using snapshots.
     for (end, head) in life.ends.iter().step_by(repetitions::part_or_all(9, 1)) {
         let opened = life.follow(&life.copy[..*end], *head).unwrap();
         assert_eq!(opened, *head);
@@ -141,8 +147,8 @@ fn continuing_from_snapshots_equals_applying_every_entry() {
 
 #[test]
 fn an_incomplete_last_record_of_the_log_copy_is_removed() {
-    // Opening replays all entries each time, for a thousand cuts. The result depends only on the
-    // last record, so a short log is enough.
+    // Each of about a thousand truncations replays the log. Only the last record affects the
+    // result, so a short log is enough.
     let life = Life::load().first(30);
     let (before, end, head) = life.last();
     for cut in before..end {
@@ -150,7 +156,8 @@ fn an_incomplete_last_record_of_the_log_copy_is_removed() {
         let left = std::fs::read(life.home.path().join("log.jsonl")).unwrap();
         assert!(left == life.copy[..before], "cut at byte {cut}");
     }
-    // If acknowledged entries are missing, the signer does not start and leaves the file unchanged.
+    // If acknowledged entries are missing, the signer refuses to start and leaves the file
+    // unchanged.
     let last_head = life.ends.last().unwrap().1;
     for cut in (before..end).step_by(37) {
         let refused = life.follow(&life.copy[..cut], last_head);
@@ -164,8 +171,8 @@ fn an_incomplete_last_record_of_the_log_copy_is_removed() {
     }
 }
 
-/// Opens a journal with these bytes. Returns the number of records, and the bytes that remain in
-/// the file.
+/// Opens a journal with these bytes. Returns the number of records, and the file's length after any
+/// torn write has been removed.
 fn records(life: &Life, bytes: &[u8]) -> Result<(usize, usize), JournalError> {
     let path = life.file("journal", bytes);
     let opened = Journal::open::<serde_json::Value>(&path)?;
@@ -186,8 +193,9 @@ fn a_truncated_journal_keeps_its_complete_writes() {
     // The number of records and of bytes up to the last complete write.
     let mut complete_writes = (0, 0);
     let mut number = 0;
-    // The first line from the 30th on that ends a write: its first byte, its end and its number. Only the last write
-    // decides whether a cut record is removed, so a short journal is enough.
+    // The start offset, end offset and number of the first line from the 30th onward that ends a
+    // write. It is truncated at every byte below. Only the last write matters for that, so a short
+    // journal is enough.
     let mut line_to_cut = None;
     for line in &lines {
         at += line.len();
@@ -199,7 +207,7 @@ fn a_truncated_journal_keeps_its_complete_writes() {
             }
         }
         assert_eq!(records(&life, &life.journal[..at]).unwrap(), complete_writes, "line {number}");
-        // The signer can always start with it.
+        // The signer must be able to start from every prefix.
         SigningHistory::open(&life.file("journal", &life.journal[..at])).unwrap();
     }
     assert_eq!(complete_writes.1, life.journal.len());
@@ -212,7 +220,8 @@ fn a_truncated_journal_keeps_its_complete_writes() {
     assert!(lines.len() > 200, "a journal of a whole life has {} records", lines.len());
 }
 
-/// A changed byte in an acknowledged record can't come from a crash.
+/// A crash can't change a byte of an acknowledged record, so this is corruption and not a torn
+/// write.
 #[test]
 fn a_journal_changed_before_its_last_write_does_not_open() {
     let life = Life::load();

@@ -1,9 +1,10 @@
-//! Runs the bare threshold ECDSA library, with all parties in one thread and without encoding.
-//! Benches compare our protocol with it.
+//! Baseline for the threshold ECDSA benchmarks: runs the `dkls23` library directly, with all
+//! parties on one thread and no message encoding.
 //!
-//! The code only passes the results of each phase of the library on to the next one: `zero` belongs
-//! to random numbers that add up to zero, `mul` and `set_ups` to the multiplications of each pair,
-//! and `chain` to the chain code (BIP 32).
+//! The code only routes each phase's outputs to the next phase. In variable names, `dealt` is the
+//! polynomial fragments, `zero` the zero-sharing setup (random values that sum to zero), `mul` and
+//! `set_ups` the pairwise multiplication setup, and `chain` the BIP 32 chain code. A numeric suffix
+//! is the phase that produced the value.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ fn aborted(abort: &dkls23_secp256k1::protocols::Abort) -> String {
     abort.description()
 }
 
-/// Generates a key with all parties.
+/// Runs the four DKG phases and returns each party's key share.
 pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
     let parameters = Parameters::new(threshold.try_into()?, participants.try_into()?)?;
     let data: Vec<SessionData> = (1..=participants)
@@ -95,7 +96,7 @@ pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
     Ok(parties)
 }
 
-/// Signs `digest` with the first `threshold` parties. `round` is part of the session's id.
+/// Signs `digest` with the first `threshold` parties. The session ID is derived from `round`.
 pub(super) fn sign(
     parties: &[Party],
     threshold: u16,

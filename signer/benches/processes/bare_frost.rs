@@ -1,5 +1,5 @@
-//! Runs the bare FROST library, with all parties in one thread and without encoding. Benches
-//! compare our protocol with it.
+//! Baseline for the FROST benchmarks: runs the `frost-secp256k1-tr` library directly, with all
+//! parties on one thread and no message encoding.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +21,12 @@ fn identifiers(participants: u16) -> Vec<Identifier> {
     (1..=participants).map(|participant| Identifier::try_from(participant).unwrap()).collect()
 }
 
-/// What all parties except `me` have sent.
+/// Returns the broadcasts of all parties except `me`.
 fn others<T: Clone>(sent: &BTreeMap<Identifier, T>, me: Identifier) -> BTreeMap<Identifier, T> {
     sent.iter().filter(|(id, _)| **id != me).map(|(id, package)| (*id, package.clone())).collect()
 }
 
-/// What the other parties dealt to `me`.
+/// Returns the private packages addressed to `me`, by sender. `dealt` is by sender, then receiver.
 fn to<T: Clone>(
     dealt: &BTreeMap<Identifier, BTreeMap<Identifier, T>>,
     me: Identifier,
@@ -35,7 +35,7 @@ fn to<T: Clone>(
 }
 
 impl Parties {
-    /// Generates a key with all parties.
+    /// Runs the DKG among all parties.
     pub(crate) fn make(threshold: u16, participants: u16) -> Self {
         let mut first = BTreeMap::new();
         let mut broadcasts = BTreeMap::new();
@@ -117,13 +117,13 @@ impl Parties {
         frost::aggregate_with_tweak(&signing, &shares, &self.public, None).unwrap();
     }
 
-    /// The commitments of all signing parties except the first, for [`Self::sign_alone`].
+    /// Precomputes the commitments of all signing parties but the first, for [`Self::sign_alone`].
     pub(crate) fn others_commitments(&self) -> BTreeMap<Identifier, SigningCommitments> {
         let ids = identifiers(self.threshold).into_iter().skip(1);
         ids.map(|id| (id, self.commit(id).1)).collect()
     }
 
-    /// The first party's work for one signature: its commitment and its signature share.
+    /// Does only the first party's work for one signature: its commitment and its signature share.
     pub(crate) fn sign_alone(
         &self,
         message: &[u8; 32],

@@ -1,5 +1,8 @@
-//! Runs real signers with a valid log, and plays the server: it sends them the log's new entries and
-//! requests.
+//! Runs real signers and stands in for the server: builds a valid event log, and sends the signers
+//! its new entries along with requests.
+//!
+//! Signers are addressed by their index in [`Cluster::ids`]. `sessions.rs` and `payment.rs` add
+//! methods for protocol rounds and for payments.
 
 use std::path::Path;
 
@@ -12,6 +15,7 @@ use strongroom_signer_testkit::{LedgerExt as _, ledger_for};
 use super::cost::{Cost, Meter};
 use super::process::{Coordinator, Link, Process};
 
+/// A signer: either a child process reached over TLS, or an instance in this process.
 enum Peer {
     Process(Box<Link>),
     Here(Box<Signer>),
@@ -31,9 +35,9 @@ pub(crate) struct Cluster {
     pub(crate) ids: Vec<SignerId>,
     peers: Vec<Peer>,
     coordinator: Coordinator,
-    /// The last entry that was sent to all signers.
+    /// Position of the last entry that was sent to the signers.
     sent_until: Position,
-    /// Time spent on making checkpoints, which is not the signers' work.
+    /// Accumulated cost of building checkpoints, which must not be attributed to the signers.
     checkpoint_cost: Cost,
 }
 
@@ -68,19 +72,19 @@ impl Cluster {
         cluster
     }
 
-    /// The ids of the signers' processes.
+    /// Returns the PIDs of the signers that run as child processes.
     pub(crate) fn process_ids(&self) -> Vec<u32> {
         self.processes.iter().filter_map(Process::id).collect()
     }
 
-    /// Returns the time spent on making checkpoints since the last call.
+    /// Returns the cost of building checkpoints since the last call.
     pub(crate) fn take_checkpoint_cost(&mut self) -> Cost {
         std::mem::take(&mut self.checkpoint_cost)
     }
 
     /// Sends requests to several signers at once. Returns their responses in the same order.
     pub(crate) fn ask(&mut self, requests: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
-        // Processes get all requests before the first response is read, so they work at the same time.
+        // Send all requests before reading any response, so that the processes work in parallel.
         let mut responses = Vec::new();
         for (signer, request) in requests {
             let body = serde_json::to_vec(&request).unwrap();
@@ -107,8 +111,9 @@ impl Cluster {
         self.ask((0..self.peers.len()).map(|signer| (signer, request.clone())).collect())
     }
 
-    /// The requests that bring signers up to date: the new entries, a checkpoint to cosign, and one
-    /// with the outside witnesses' cosignatures. Without these, signers don't use a key.
+    /// Builds the requests that bring signers up to date: the new entries, a checkpoint to cosign,
+    /// and a checkpoint cosigned by the external witnesses. Signers require these before they use a
+    /// key.
     pub(crate) fn updates(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         let meter = Meter::start(&[]);
@@ -123,7 +128,7 @@ impl Cluster {
         ]
     }
 
-    /// Like [`Self::updates`], without cosigning, because its proof takes long in a long log.
+    /// Like [`Self::updates`], but skips cosigning, whose proof is slow to build for a long log.
     pub(crate) fn updates_without_cosigning(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         self.sent_until = self.ledger.head().position;
@@ -146,7 +151,7 @@ impl Cluster {
         self.send_to_all(requests);
     }
 
-    /// Sends these requests to all signers.
+    /// Sends each request to all signers, and asserts that they accept it.
     pub(crate) fn send_to_all(&mut self, requests: Vec<SignerRequest>) {
         for request in requests {
             for response in self.ask_all(&request) {
@@ -163,7 +168,8 @@ impl Cluster {
         }
     }
 
-    /// Like [`Self::updates_without_cosigning`], in parts, because a long log does not fit into one frame.
+    /// Like [`Self::updates_without_cosigning`], but in chunks, because a long log exceeds one
+    /// frame.
     pub(crate) fn updates_in_parts(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         self.sent_until = self.ledger.head().position;

@@ -1,21 +1,22 @@
-//! Measures wall time, and processor time in all processes that take part.
+//! Measures wall time, and the CPU time of both the benchmark and its signer processes. CPU time
+//! comes from Linux's `schedstat` files in `/proc`.
 
 use std::fs;
 use std::ops::{AddAssign, Sub};
 use std::time::Instant;
 
-/// Times in nanoseconds.
+/// The cost of an operation, in nanoseconds.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Cost {
     pub(crate) wall: u64,
-    /// Processor time of the measured processes.
+    /// CPU time of the signer processes.
     pub(crate) theirs: u64,
-    /// Processor time of this process.
+    /// CPU time of this process.
     pub(crate) own: u64,
 }
 
 impl Cost {
-    /// Processor time of all processes.
+    /// Returns the total CPU time of all processes.
     pub(crate) const fn cpu(self) -> u64 {
         self.theirs.saturating_add(self.own)
     }
@@ -50,7 +51,7 @@ impl Costs {
         self.0.push(cost);
     }
 
-    /// The median of each time.
+    /// Returns the median of each field, computed independently.
     pub(crate) fn typical(&self) -> Cost {
         let median = |part: fn(&Cost) -> u64| {
             let mut values: Vec<u64> = self.0.iter().map(part).collect();
@@ -65,11 +66,11 @@ impl Costs {
     }
 }
 
-/// Nanoseconds that a process's living threads have run.
+/// Returns the CPU time of a process's live threads, in nanoseconds. `process` is a PID or `self`.
 fn processor(process: &str) -> u64 {
     let tasks = fs::read_dir(format!("/proc/{process}/task")).unwrap();
     let run = tasks.filter_map(|task| {
-        // A thread may have ended.
+        // The thread may have exited since the directory was listed.
         let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
         text.split(' ').next()?.parse::<u64>().ok()
     });
@@ -84,13 +85,14 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
+    /// Returns the CPU time used so far by `processes` and by this process.
     fn read(processes: &[String]) -> (u64, u64) {
-        // The kernel counts a running thread's time when it leaves the processor.
+        // The kernel updates a running thread's counter only when the thread is descheduled.
         std::thread::yield_now();
         (processes.iter().map(|id| processor(id)).sum(), processor("self"))
     }
 
-    /// Starts to measure this process and `processes`.
+    /// Starts measuring this process and the processes with the given PIDs.
     pub(crate) fn start(processes: &[u32]) -> Self {
         let processes: Vec<_> = processes.iter().map(ToString::to_string).collect();
         let before = Self::read(&processes);
@@ -118,6 +120,7 @@ pub(crate) fn ms(nanoseconds: u64) -> String {
     if ms < 10.0 { format!("{ms:.2} ms") } else { format!("{ms:.0} ms") }
 }
 
+/// Formats the ratio `ours / theirs`, such as `1.25 x`.
 pub(crate) fn times(ours: u64, theirs: u64) -> String {
     format!("{:.2} x", ours as f64 / theirs.max(1) as f64)
 }

@@ -1,6 +1,8 @@
-//! Measures how signers of a 2-of-3 key slow down with the length of the log. The logs consist of
-//! payments that were stopped before anybody signed them. Then one payment after the other is signed
-//! with each log in turn, so that other programs disturb all measurements alike.
+//! Measures how the signers of a 2-of-3 key slow down as the log grows.
+//!
+//! One cluster is built per log length, and its log is filled with payments that were stopped
+//! before signing. Payments are then signed on each cluster in turn, so that background load
+//! affects all lengths equally.
 
 use std::time::Instant;
 
@@ -11,27 +13,30 @@ use super::cluster::{Cluster, Where};
 use super::cost::{Costs, cost, ms, times};
 use super::{Kind, directory};
 
-/// Number of signatures with FROST and with ECDSA, which is slower.
+/// Number of signatures to measure for FROST and for the slower ECDSA.
 const SIGNATURES: [usize; 2] = [60, 20];
 const SIZE: super::Size = (2, 3);
 
+/// Returns the log lengths to compare, in entries.
 fn lengths() -> Vec<u64> {
     let wanted = std::env::var("BENCH_HISTORY").unwrap_or_else(|_| "1000,10000,100000".to_owned());
     wanted.split(',').map(|number| number.trim().parse().unwrap()).collect()
 }
 
-/// Signers whose log has this length, and what they needed.
+/// A cluster whose log has `length` entries, and the costs measured on it.
 struct LongLog {
     cluster: Cluster,
     wallet: TestWallet,
     length: u64,
     signing: Costs,
-    /// For reading a payment's entries.
+    /// Costs of verifying each payment's log entries.
     reading: Costs,
     _root: tempfile::TempDir,
 }
 
 impl LongLog {
+    /// Builds a log of at least `length` entries. Prints how long the signers take to sync it and
+    /// to restart, and how much memory they use.
     fn make(kind: Kind, length: u64) -> Self {
         let (_, disk) = super::disks().pop().unwrap();
         let root = directory(&disk);
@@ -73,6 +78,7 @@ fn resident(process: u32) -> u64 {
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1024
 }
 
+/// Prints the cost of signing and of reading at each log length, relative to the first length.
 pub(crate) fn measure(kind: Kind) {
     let mut logs: Vec<LongLog> =
         lengths().into_iter().map(|length| LongLog::make(kind, length)).collect();
@@ -86,7 +92,7 @@ pub(crate) fn measure(kind: Kind) {
             let transfer = request.intent.transfer;
             let (signing, signed) = cost(&ids, || cluster.sign(&old.wallet, transfer));
             cluster.confirm_payment(&old.wallet, &request, signed);
-            // The first payment is not counted, because it opens shares and fills caches.
+            // The first payment is a warm-up: it decrypts the shares and fills caches.
             if number > 0 {
                 old.signing.push(signing);
                 old.reading.push(reading);

@@ -1,5 +1,5 @@
-//! Measures creating a key, signing and refreshing shares, in processes and with the bare library.
-//! This process is the coordinator: it writes the log and passes messages on, like a server.
+//! Measures DKG, signing and share refresh with signer processes, against the bare library. This
+//! process acts as the coordinator: like the server, it writes the log and relays messages.
 
 use std::path::Path;
 
@@ -9,13 +9,13 @@ use super::cluster::{Cluster, Where};
 use super::cost::{Cost, Costs, cost, ms, times};
 use super::{Kind, Size, bare_ecdsa, bare_frost, directory};
 
-/// Number of signatures with FROST and with ECDSA, which is ten times slower.
+/// Number of signatures to measure for FROST and for ECDSA, which is ten times slower.
 const SIGNATURES: [usize; 2] = [60, 20];
-/// Number of keys to create and refresh. One for ECDSA with many participants, because that takes a
-/// minute.
+/// Number of keys to generate and refresh. ECDSA with more than three participants uses only one,
+/// because it can take a minute.
 const KEYS: usize = 3;
 
-/// A key of one of the two bare libraries.
+/// A baseline key, used by calling the FROST or ECDSA library directly.
 enum Bare {
     Frost(bare_frost::Parties),
     Ecdsa(Vec<dkls23_secp256k1::Party>),
@@ -46,6 +46,7 @@ impl Bare {
     }
 }
 
+/// Prints our cost of an operation next to the bare library's.
 fn say(subject: &str, what: &str, ours: Cost, bare: Cost) {
     println!(
         "{subject} {what}: {} = {} bare ({}); processor: signers {} + coordinator {} = {} bare ({})",
@@ -59,8 +60,8 @@ fn say(subject: &str, what: &str, ours: Cost, bare: Cost) {
     );
 }
 
-/// What signers and the coordinator need without the making of checkpoints, which is the work of
-/// the log and of outside witnesses.
+/// Measures `run`, minus the cost of building checkpoints, which is the work of the log and the
+/// external witnesses.
 fn without_checkpoints(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) -> Cost {
     cluster.take_checkpoint_cost();
     let ids = cluster.process_ids();
@@ -68,6 +69,7 @@ fn without_checkpoints(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) ->
     whole - cluster.take_checkpoint_cost()
 }
 
+/// Benchmarks one protocol and key size, with the signers' files under `disk`, labeled `name`.
 pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     let root = directory(disk);
     let mut cluster = Cluster::start(root.path(), size.1, Where::Processes, clock());
@@ -98,7 +100,7 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
         let (signing, signed) = cost(&ids, || cluster.sign(&wallet, request.intent.transfer));
         let alone = cost(&[], || parties.sign(size, number)).0;
         cluster.confirm_payment(&wallet, &request, signed);
-        // The first signature is not counted, because it opens shares and fills caches.
+        // The first signature is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
             Costs::push(&mut ours, signing);
             Costs::push(&mut bare, alone);

@@ -1,13 +1,17 @@
-//! Measures signers as real processes over mutual TLS, as ratios to the bare libraries in memory:
-//! creating, using and refreshing keys, what a signer's checks cost, and what a long log changes.
-//! No assertion depends on time.
+//! Benchmarks signers as real processes over mutual TLS, relative to the *bare* libraries (the
+//! FROST and ECDSA crates called directly in memory). No assertion depends on timing. The parts
+//! are:
 //!
-//! There is no server. The bench writes a valid log itself, and coordinates the signers. So it measures
-//! only the signers' work, the network and the disk.
+//! - `keys`: DKG, signing and share refresh.
+//! - `throughput`: the cost of one signer's checks for a payment.
+//! - `growth`: the effect of a long log.
+//!
+//! No server runs. The benchmark writes a valid log and coordinates the signers itself, so it
+//! measures only the signers' work, the network and the disk.
 //!
 //! `cargo bench -p strongroom-signer --bench processes -- [keys | throughput | growth] [2-of-3]
-//! [frost | ecdsa]` runs some parts, and without arguments all. Set `BENCH_DIR` to the place for
-//! the signers' directories, and `BENCH_HISTORY=1000,10000` to the lengths of the log.
+//! [frost | ecdsa]` runs a selection, or everything if there are no arguments. `BENCH_DIR` sets
+//! where the signers keep their files, and `BENCH_HISTORY=1000,10000` sets the log lengths.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(
@@ -42,6 +46,7 @@ type Size = (u16, u16);
 
 const SIZES: [Size; 4] = [(2, 3), (3, 5), (5, 7), (7, 10)];
 
+/// The threshold signature scheme being measured.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Frost,
@@ -64,17 +69,18 @@ impl Kind {
     }
 }
 
-/// Words of the command line. A group without any of its words is run completely.
+/// The command-line arguments, which filter by part, key size and scheme.
 struct Wanted(Vec<String>);
 
 impl Wanted {
+    /// Returns whether `name` is selected. If no member of its `group` was given, all are selected.
     fn has(&self, group: &[&str], name: &str) -> bool {
         !group.iter().any(|member| self.0.iter().any(|word| word == member))
             || self.0.iter().any(|word| word == name)
     }
 }
 
-/// Places for the signers' files: the disk, and memory if there is a directory for it.
+/// Returns labeled locations for the signers' files: the disk, then `/dev/shm` if it exists.
 fn disks() -> Vec<(&'static str, PathBuf)> {
     let disk = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
     let memory = PathBuf::from("/dev/shm");

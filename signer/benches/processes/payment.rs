@@ -1,4 +1,5 @@
-//! Creates a wallet for the signers' key, and payments from it, in the log alone: no chain exists.
+//! Creates a wallet for the signers' key, and payments from it. These exist only in the log; no
+//! blockchain node is involved.
 
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::deposit::BlockRef;
@@ -26,18 +27,18 @@ impl Cluster {
             Kind::Ecdsa => Network::ETHEREUM_DEV,
         };
         let signers = self.ids[..usize::from(threshold)].to_vec();
-        // Without a proof of possession the key may hold no funds.
+        // A key may not hold funds until it has a proof of possession.
         self.ledger.run(placeholder_proof(key));
         TestWallet::create(&mut self.ledger, key, network, signers)
     }
 
-    /// Funds, requests, approves and authorizes a payment. Then signers can sign it.
+    /// Funds, requests, approves and authorizes a payment, leaving it ready to sign.
     pub(crate) fn pay(&mut self, wallet: &TestWallet) -> TransferRequest {
         wallet.honest(&mut self.ledger)
     }
 
-    /// Funds, requests and approves a payment that an officer then stops. It makes a long log
-    /// faster, because nothing is signed.
+    /// Funds, requests and approves a payment, then stops it. This grows the log quickly, because
+    /// nothing is signed.
     pub(crate) fn add_stopped_payment(&mut self, wallet: &TestWallet) {
         wallet.fund(&mut self.ledger);
         let transfer = wallet.ask_and_approve(&mut self.ledger).intent.transfer;
@@ -63,7 +64,7 @@ impl Cluster {
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry
             | FundsModel::NodeBalance => {
-                unreachable!("no test runs there")
+                unreachable!("no benchmark uses such a network")
             }
             FundsModel::AccountWithNonce => 21_000 * GAS_PRICE,
         };

@@ -1,4 +1,5 @@
-//! Runs a signer in its own process and directory, and connects to it. Dropping it kills the process.
+//! Runs the `strongroom-signer` binary as a child process with its own directory, and connects to
+//! it over mutual TLS.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -19,23 +20,23 @@ use strongroom_signer::identity::Identity;
 use strongroom_signer_testkit::enrollment;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 
-/// Cargo builds it for this bench.
+/// Path of the signer binary, which Cargo builds for this benchmark.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-signer");
 const POLL: Duration = Duration::from_millis(10);
 
-/// The key that signers accept.
+/// The server's TLS identity, which the signers pin.
 pub(crate) struct Coordinator {
     key: TlsKey,
 }
 
-/// An initialized signer, running or not.
+/// An initialized signer, running or not. Dropping it kills the process.
 pub(crate) struct Process {
     directory: PathBuf,
     port: u16,
     child: Option<Child>,
 }
 
-/// A connection with mutual TLS.
+/// A mutual TLS connection to a signer.
 pub(crate) struct Link(StreamOwned<ClientConnection, TcpStream>);
 
 impl Coordinator {
@@ -44,7 +45,7 @@ impl Coordinator {
     }
 }
 
-/// Runs a command of the signer that has this directory.
+/// Runs a subcommand of the signer configured in `directory`, and asserts that it succeeds.
 fn run(directory: &Path, arguments: &[&str]) {
     let mut command = Command::new(PROGRAM);
     command.args(arguments).args(["--config", "signer.toml"]).current_dir(directory);
@@ -76,11 +77,13 @@ impl Process {
         self.directory.join("data")
     }
 
+    /// Reads the enrollment file that `setup` wrote, with the signer's ID and public keys.
     pub(crate) fn enrollment(&self) -> Enrollment {
         let file = fs::read(self.data().join("enrollment.json")).unwrap();
         enrollment(&serde_json::from_slice(&file).unwrap())
     }
 
+    /// Pins the signer to the log's genesis hash and the coordinator's TLS key.
     pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {
         let pin = LogPin { genesis, server: TlsPublicKey(coordinator.key.public_key()) };
         run(&self.directory, &["pin", &pin.to_string()]);
@@ -112,7 +115,7 @@ impl Process {
         Link(StreamOwned::new(tls, socket))
     }
 
-    /// Stops the process with SIGTERM and waits for its end.
+    /// Stops the process with SIGTERM and waits for it to exit.
     pub(crate) fn stop(&mut self) {
         let Some(mut child) = self.child.take() else { return };
         let status =
@@ -125,7 +128,7 @@ impl Process {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Opens the same signer in this process.
+    /// Opens this signer's data in the current process, instead of spawning a child.
     pub(crate) fn here(&self, genesis: Digest) -> Signer {
         let passphrase = read_secret(&self.directory.join("passphrase")).unwrap();
         let (identity, sealer) = Identity::open(&self.data(), &passphrase).unwrap();
@@ -141,7 +144,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // The process may have ended already.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -149,8 +152,8 @@ impl Drop for Process {
 }
 
 impl Link {
-    /// Sends a frame: the body's length, an id for the request, and the body. Any id will do, because
-    /// there is one request at a time.
+    /// Sends a frame: body length, request ID and body. The ID can be constant, because only one
+    /// request is in flight at a time.
     pub(crate) fn send(&mut self, body: &[u8]) {
         let length = u32::try_from(body.len()).unwrap().to_be_bytes();
         let id = [7_u8; 8];
@@ -158,6 +161,7 @@ impl Link {
         self.0.flush().unwrap();
     }
 
+    /// Reads one frame and returns its body.
     pub(crate) fn receive(&mut self) -> Vec<u8> {
         let mut header = [0; 12];
         self.0.read_exact(&mut header).unwrap();

@@ -1,5 +1,6 @@
-//! Coordinates ceremonies, changes of shares and signatures like a server does. In each round it
-//! asks all participants at once.
+//! Coordinates DKG, share refresh and signing sessions as the server does. In each round it calls
+//! all participants at once, then relays their broadcasts and encrypted private messages into the
+//! next round.
 
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
@@ -30,11 +31,12 @@ impl Cluster {
             .collect()
     }
 
+    /// Returns a signer's index in the cluster.
     fn place(&self, signer: SignerId) -> usize {
         self.ids.iter().position(|id| *id == signer).unwrap()
     }
 
-    /// Requests a key with all signers and approves it.
+    /// Proposes and approves a key with all signers as participants.
     pub(crate) fn request_key(&mut self, kind: Kind, (threshold, _): Size) -> KeyId {
         let (key, proposal) = self.ledger.propose_key(kind.protocol(), threshold, self.ids.clone());
         self.ledger.reach_quorum(proposal);
@@ -42,12 +44,12 @@ impl Cluster {
         key
     }
 
-    /// Runs the key's ceremony.
+    /// Runs the DKG for an approved key.
     pub(crate) fn create_key(&mut self, key: KeyId) {
         self.rounds(SessionPurpose::Ceremony { key });
     }
 
-    /// Requests new shares for the same participants and approves them. Returns the new epoch.
+    /// Proposes and approves a share refresh. Returns the epoch (version) of the new shares.
     pub(crate) fn request_refresh(&mut self, key: KeyId) -> u32 {
         let none = std::collections::BTreeSet::new();
         let planned: KeyChange = planned_change(&self.ledger.state, key, none, None).unwrap();
@@ -66,12 +68,13 @@ impl Cluster {
         active.change.as_ref().unwrap().epoch
     }
 
-    /// Runs the change of shares.
+    /// Runs an approved share refresh.
     pub(crate) fn refresh(&mut self, key: KeyId, epoch: u32) {
         self.rounds(SessionPurpose::Change { key, epoch });
     }
 
-    /// Runs rounds until all signers have confirmed the result. The log carries their broadcasts.
+    /// Runs DKG or refresh rounds until all signers confirm the result. Broadcasts travel through
+    /// the log, and private messages in the requests.
     fn rounds(&mut self, work: SessionPurpose) {
         let (SessionPurpose::Ceremony { key } | SessionPurpose::Change { key, .. }) = work else {
             panic!()
@@ -129,7 +132,8 @@ impl Cluster {
         }
     }
 
-    /// Signs and verifies the transfer's first attempt.
+    /// Runs a signing session for the transfer's first attempt, verifies the combined signatures,
+    /// and assembles the transaction.
     pub(crate) fn sign(&mut self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
         let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
         let payloads = check(&context, clock()).unwrap().sign;
@@ -171,7 +175,8 @@ impl Cluster {
     }
 }
 
-/// The request for a round of FROST signing. Round 2 needs both signers' responses to round 1.
+/// Builds the request for one round of FROST signing. Round 2 needs both signers' round 1
+/// broadcasts.
 pub(crate) fn frost_round(
     transfer: TransferId,
     session: &Bytes,

@@ -1,6 +1,6 @@
-//! Measures one signer's work for a payment, part by part, in this process: reading the log,
-//! cosigning, checking, recording and signing. Compares it with the signer's part in the bare
-//! library.
+//! Breaks down the CPU time that one in-process signer spends on a payment: reading the log,
+//! cosigning, accepting the witnessed checkpoint, and the two signing rounds, including their
+//! checks and records. The baseline is one party's share of a signature in the bare FROST library.
 
 use strongroom_domain::Bytes;
 use strongroom_domain::protocol::{SignerBroadcast, SignerResponse};
@@ -15,7 +15,8 @@ use super::{Kind, bare_frost, directory};
 
 const PAYMENTS: u32 = 200;
 
-/// Only for FROST, because the parts of threshold ECDSA can't be measured separately.
+/// Prints the breakdown. FROST only, because the steps of threshold ECDSA can't be measured
+/// separately.
 pub(crate) fn measure(kind: Kind) {
     if kind == Kind::Ecdsa {
         return;
@@ -30,6 +31,7 @@ pub(crate) fn measure(kind: Kind) {
     cluster.update_signers();
     let bare = bare_frost::Parties::make(size.0, size.1);
     let others = bare.others_commitments();
+    // Totals for the signer's five steps, followed by the baseline.
     let mut spent: [u64; 6] = [0; 6];
     let mut entries = 0;
     for number in 0..=PAYMENTS {
@@ -39,7 +41,7 @@ pub(crate) fn measure(kind: Kind) {
         let transfer = request.intent.transfer;
         let mut updating = Vec::new();
         for signer_request in cluster.updates() {
-            // Only the first signer is measured. The second one is needed for its commitment.
+            // Only the first signer is measured. The second is needed for its nonce commitment.
             updating.push(timed(|| cluster.ask(vec![(0, signer_request.clone())])).0);
             cluster.ask(vec![(1, signer_request.clone()), (2, signer_request)]);
         }
@@ -55,9 +57,10 @@ pub(crate) fn measure(kind: Kind) {
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());
         let signing = timed(|| cluster.ask(vec![(0, sign)])).0;
         let alone = timed(|| bare.sign_alone(&[u8::try_from(number).unwrap(); 32], &others)).0;
+        // Complete the payment in a separate, unmeasured session.
         let signed = cluster.sign(&wallet, transfer);
         cluster.confirm_payment(&wallet, &request, signed);
-        // The first payment is not counted, because it opens shares and fills caches.
+        // The first payment is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
             let [extend, cosign, cover] = updating[..] else { panic!() };
             for (sum, part) in
@@ -86,7 +89,7 @@ pub(crate) fn measure(kind: Kind) {
     }
 }
 
-/// Measures processor time, which other programs disturb less than wall time.
+/// Measures CPU time, which is less sensitive to background load than wall time.
 fn timed<T>(run: impl FnOnce() -> T) -> (u64, T) {
     let (spent, result) = cost(&[], run);
     (spent.own, result)

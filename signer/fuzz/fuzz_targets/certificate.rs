@@ -1,6 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `certificate` of `src/decoders`. It reads a quorum's
-//! certificate that the log continues from an earlier entry, and panics if a value changes when it
-//! is written and read again.
+//! Fuzzes the JSON of a rollback certificate, in which a quorum authorizes the log to continue from
+//! an earlier entry. An accepted value must survive a round trip through its encoding.
+//!
+//! The checks are in `src/decoders/messages.rs`. Run with `scripts/fuzz SECONDS certificate`.
 
 #![no_main]
 

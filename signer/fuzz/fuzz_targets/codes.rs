@@ -1,4 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `codes` of `src/decoders`. It joins the texts of QR codes.
+//! Fuzzes the reassembly of animated QR codes, which carry data to and from air-gapped signers. No
+//! input may cause a panic.
+//!
+//! The checks are in `src/decoders/codes.rs`. Run with `scripts/fuzz SECONDS codes`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `copy` of `src/decoders`. It reads a signer's copy of
-//! the log, and panics if an accepted copy would be written with other bytes.
+//! Fuzzes the reader of a signer's local copy of the event log. An accepted copy must re-encode to
+//! the same bytes.
+//!
+//! The checks are in `src/decoders/journals.rs`. Run with `scripts/fuzz SECONDS copy`.
 
 #![no_main]
 

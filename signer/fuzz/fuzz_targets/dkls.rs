@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `dkls` of `src/decoders`. It reads messages and shares
-//! of threshold ECDSA, and panics if an accepted value would be written with other bytes.
+//! Fuzzes the decoders of threshold ECDSA (DKLs23) messages and key shares. An accepted value must
+//! re-encode to the same bytes.
+//!
+//! The checks are in `src/decoders/dkls.rs`. Run with `scripts/fuzz SECONDS dkls`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `entry` of `src/decoders`. It reads an entry of the log
-//! with its payload, and panics if an accepted entry would be written with other bytes.
+//! Fuzzes the decoder of an event log entry and its payload. An accepted entry must re-encode to
+//! the same bytes, and deciding its command must not panic.
+//!
+//! The checks are in `src/decoders/entries.rs`. Run with `scripts/fuzz SECONDS entry`.
 
 #![no_main]
 

@@ -1,5 +1,6 @@
-//! Gives libFuzzer's inputs to the decoder `envelope` of `src/decoders`. It decrypts a file of a
-//! signer, and panics if another file than the original opens.
+//! Fuzzes the decryption of a signer's files at rest. Only the original ciphertext may decrypt.
+//!
+//! The checks are in `src/decoders/envelopes.rs`. Run with `scripts/fuzz SECONDS envelope`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `frame` of `src/decoders`. It splits what a connection
-//! carries into frames, and panics if the frames would be written with other bytes.
+//! Fuzzes the framing of the byte stream between server and signer. The decoded frames must
+//! re-encode to the same bytes.
+//!
+//! The checks are in `src/decoders/frames.rs`. Run with `scripts/fuzz SECONDS frame`.
 
 #![no_main]
 

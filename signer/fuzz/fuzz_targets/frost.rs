@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `frost` of `src/decoders`. It combines commitments and
-//! partial signatures of FROST, and panics if it blames somebody who took no part.
+//! Fuzzes the aggregation of FROST commitments and partial signatures. It must never yield a
+//! signature, nor blame a party outside the session.
+//!
+//! The checks are in `src/decoders/frost.rs`. Run with `scripts/fuzz SECONDS frost`.
 
 #![no_main]
 

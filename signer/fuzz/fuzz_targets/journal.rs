@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `journal` of `src/decoders`. It reads a signer's
-//! journal, and panics if the accepted records are read differently without the rest of the file.
+//! Fuzzes the reader of a signer's journal, which tolerates a torn last write. The accepted prefix
+//! must yield the same records when read on its own.
+//!
+//! The checks are in `src/decoders/journals.rs`. Run with `scripts/fuzz SECONDS journal`.
 
 #![no_main]
 

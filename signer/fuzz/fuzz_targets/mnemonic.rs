@@ -1,5 +1,6 @@
-//! Gives libFuzzer's inputs to the decoder `mnemonic` of `src/decoders`. It parses the words of a
-//! backup's shard, and panics if it accepts a changed shard.
+//! Fuzzes the parser of a backup shard's mnemonic. An altered shard must fail verification.
+//!
+//! The checks are in `src/decoders/mnemonic.rs`. Run with `scripts/fuzz SECONDS mnemonic`.
 
 #![no_main]
 

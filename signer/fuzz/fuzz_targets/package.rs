@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `package` of `src/decoders`. It reads the public data of
-//! an MPC key, and panics if accepted data would be written with other bytes.
+//! Fuzzes the decoders of an MPC key's public key package and of public keys. An accepted package
+//! must re-encode to the same bytes.
+//!
+//! The checks are in `src/decoders/packages.rs`. Run with `scripts/fuzz SECONDS package`.
 
 #![no_main]
 

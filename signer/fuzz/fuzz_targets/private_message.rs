@@ -1,5 +1,8 @@
-//! Gives libFuzzer's inputs to the decoder `private_message` of `src/decoders`. It decrypts a private message from
-//! one signer to another, and panics if another private message than the original opens.
+//! Fuzzes the decryption of private messages between signers. Only the original plaintext may come
+//! out, and only under its own context.
+//!
+//! The checks are in `src/decoders/private_messages.rs`. Run with
+//! `scripts/fuzz SECONDS private_message`.
 
 #![no_main]
 

@@ -1,6 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `psbt` of `src/decoders`. It reads a PSBT from a
-//! cosigner's device or another wallet, and panics if its transaction changes when it is written
-//! and read again.
+//! Fuzzes the parser of PSBTs from a cosigner's device or another wallet. An accepted PSBT's
+//! transaction must survive a round trip through our encoding.
+//!
+//! The checks are in `src/decoders/transactions.rs`. Run with `scripts/fuzz SECONDS psbt`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `request` of `src/decoders`. It reads a request of the
-//! server to a signer, and panics if a value changes when it is written and read again.
+//! Fuzzes the JSON of the server's requests to a signer. An accepted value must survive a round
+//! trip through its encoding.
+//!
+//! The checks are in `src/decoders/messages.rs`. Run with `scripts/fuzz SECONDS request`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `response` of `src/decoders`. It reads a signer's response to
-//! the server, and panics if a value changes when it is written and read again.
+//! Fuzzes the JSON of a signer's responses to the server. An accepted value must survive a round
+//! trip through its encoding.
+//!
+//! The checks are in `src/decoders/messages.rs`. Run with `scripts/fuzz SECONDS response`.
 
 #![no_main]
 

@@ -1,9 +1,10 @@
-//! Does what `decoder("round")` of `src/decoders` does: it delivers a changed message in a round of
-//! a threshold protocol, and panics if anybody but its sender is blamed.
+//! Fuzzes the rounds of the threshold protocols: delivers a tampered message to a real participant,
+//! which must neither panic nor blame any party but the sender. The checks are in
+//! `src/decoders/rounds.rs`.
 //!
-//! The rounds before a message take far longer than its checks, and a receiver can be neither
-//! copied nor used twice, because it holds nonces. So this process prepares each receiver once, and
-//! a forked child uses its own copy.
+//! This is a faster equivalent of `decoder("round")`. Running the earlier rounds takes far longer
+//! than checking one message, and a receiver holds nonces, so it can be neither cloned nor reused.
+//! This process therefore prepares each receiver once, and forks a child for each input.
 
 #![no_main]
 
@@ -12,14 +13,15 @@ use std::{cell::RefCell, io, ptr};
 use libfuzzer_sys::fuzz_target;
 use strongroom_signer_fuzz::decoders::ROUNDS;
 
-/// Delivers a changed message to a prepared receiver.
+/// Delivers a tampered message to a prepared receiver, and returns whether it was accepted.
 type Deliver = Box<dyn FnOnce(&[u8]) -> bool>;
 
 thread_local! {
+    /// One prepared receiver per kind of message, in the order of `ROUNDS`.
     static DELIVERIES: RefCell<Vec<Deliver>> = const { RefCell::new(Vec::new()) };
 }
 
-// The linker defines these around the counters from which libFuzzer reads coverage.
+// Linker-defined bounds of the section that holds libFuzzer's coverage counters.
 unsafe extern "C" {
     static mut __start___sancov_cntrs: u8;
     static mut __stop___sancov_cntrs: u8;
@@ -41,12 +43,14 @@ fn prepare() {
     }
 }
 
-/// Runs `work` in a forked child and takes over its coverage. Panics if the child does.
+/// Runs `work` in a forked child, and copies the child's coverage counters back through shared
+/// memory so that libFuzzer sees them. Panics if the child crashes.
 fn in_child(work: impl FnOnce()) {
     let counters = &raw mut __start___sancov_cntrs;
     let length = (&raw mut __stop___sancov_cntrs).addr() - counters.addr();
-    // SAFETY: Both areas have `length` bytes, and this process reads the shared one only after the
-    // child has ended. The only other thread is libFuzzer's, which holds no lock that `work` needs.
+    // SAFETY: Both regions are `length` bytes long, and the parent reads the shared one only after
+    // the child has exited. The only other thread is libFuzzer's, which holds no lock that `work`
+    // needs.
     unsafe {
         let access = libc::PROT_READ | libc::PROT_WRITE;
         let flags = libc::MAP_SHARED | libc::MAP_ANONYMOUS;
@@ -55,7 +59,7 @@ fn in_child(work: impl FnOnce()) {
         let child = libc::fork();
         assert!(child >= 0, "fork: {}", io::Error::last_os_error());
         if child == 0 {
-            // A child that hangs must end when libFuzzer reports the timeout.
+            // A hung child must die with the parent when libFuzzer reports a timeout.
             libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
             work();
             ptr::copy_nonoverlapping(counters, shared.cast(), length);

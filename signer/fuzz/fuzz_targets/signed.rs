@@ -1,5 +1,6 @@
-//! Gives libFuzzer's inputs to the decoder `signed` of `src/decoders`. It reads signed transactions
-//! as a node returns them, and must not panic.
+//! Fuzzes the decoders of signed transactions, as a node returns them. No input may cause a panic.
+//!
+//! The checks are in `src/decoders/transactions.rs`. Run with `scripts/fuzz SECONDS signed`.
 
 #![no_main]
 

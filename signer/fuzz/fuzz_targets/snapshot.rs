@@ -1,4 +1,6 @@
-//! Gives libFuzzer's inputs to the decoder `snapshot` of `src/decoders`. It reads a signer's snapshot.
+//! Fuzzes the decoder of a signer's state snapshot. No input may cause a panic.
+//!
+//! The checks are in `src/decoders/entries.rs`. Run with `scripts/fuzz SECONDS snapshot`.
 
 #![no_main]
 

@@ -1,5 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `text` of `src/decoders`. It parses descriptors, public
-//! keys and addresses, and panics if a value changes when it is written and parsed again.
+//! Fuzzes the parsers of descriptors, key expressions, addresses and other strings. An accepted
+//! value must survive formatting and parsing again.
+//!
+//! The checks are in `src/decoders/texts.rs`. Run with `scripts/fuzz SECONDS text`.
 
 #![no_main]
 

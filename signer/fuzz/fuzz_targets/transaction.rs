@@ -1,6 +1,7 @@
-//! Gives libFuzzer's inputs to the decoder `transaction` of `src/decoders`. It reads unsigned
-//! transactions as the log contains them, and panics if an accepted one would be written with other
-//! bytes.
+//! Fuzzes the decoders of unsigned transactions, as the event log stores them. An accepted
+//! transaction must re-encode to the same bytes.
+//!
+//! The checks are in `src/decoders/transactions.rs`. Run with `scripts/fuzz SECONDS transaction`.
 
 #![no_main]
 

@@ -1,6 +1,9 @@
-//! Tests how long a signer waits, depending on when it received an entry, and what it remembers
-//! after a restart. All entries are dated `at(0)`. One that arrives more than 60 seconds later is
-//! late, so its waiting time of 3600 seconds begins when it arrives.
+//! Tests how [`Arrivals`] enforces time locks by the signer's own clock, so that a compromised
+//! server can't shorten them by backdating entries, and what survives a restart.
+//!
+//! All entries here are dated `at(0)`. One that arrives more than 60 seconds later is *late*: its
+//! wait, usually 3,600 seconds, starts at its arrival instead of its date. A *mark* records that
+//! all entries up to a position had arrived by a given time.
 
 use super::*;
 use strongroom_domain::{Digest, Head, Position, transfer::Approved};
@@ -10,13 +13,14 @@ const PAYMENT: TransferId = TransferId(Uuid::from_u128(1));
 const POLICY: ProposalId = ProposalId(Uuid::from_u128(2));
 const PAYMENT_WAIT: WaitStart = WaitStart::Transfer(PAYMENT);
 
+/// Returns the time `seconds` after the entries' date.
 fn at(seconds: u64) -> Timestamp {
     Timestamp::from_micros(1_795_000_000_000_000).plus_seconds(seconds)
 }
 
 static APPROVED: Event = Event::Transfer(TransferEvent::Approved(Approved {}));
 
-/// The first event of entry 7, dated `at(0)`.
+/// Returns an approval as the first event of entry 7, dated `at(0)`.
 fn approval() -> RecordedEvent<'static> {
     RecordedEvent {
         head: Head { position: Position::new(7).unwrap(), leaf: Digest::ZERO },
@@ -27,13 +31,13 @@ fn approval() -> RecordedEvent<'static> {
     }
 }
 
-/// Starts a wait with entry 7, received `arrived_after` seconds after its date.
+/// Starts a wait at entry 7, received `arrived_after` seconds after its date.
 fn start_wait(arrivals: &mut Arrivals, start: WaitStart, arrived_after: u64) {
     let wait = arrivals.record_waiting_time(start, approval(), at(arrived_after));
     arrivals.waits.insert(start, wait);
 }
 
-/// Adds a destination with entry 7, received `arrived_after` seconds after its date.
+/// Allowlists a destination in entry 7, received `arrived_after` seconds after its date.
 fn add_destination(arrivals: &mut Arrivals, arrived_after: u64) -> (Network, Address) {
     let new = (Network::LITECOIN_REGTEST, "rltc1qexchange".parse().unwrap());
     let wait =
@@ -66,13 +70,14 @@ fn a_wait_continues_after_a_restart() {
     start_wait(&mut after, PAYMENT_WAIT, 4_000);
     assert_eq!(after.unwritten(), []);
     assert_eq!(after.require_waited(PAYMENT, 3_600, at(4_600)), Ok(()));
-    // The process crashed before the journal's line was written, so the wait starts again.
+    // If the process crashed before the journal record was written, the wait starts over.
     let mut lost = Arrivals::default().recall(KnownArrivals::default());
     start_wait(&mut lost, PAYMENT_WAIT, 4_000);
     let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.code);
     assert_eq!(refused, Err(ErrorCode::TimeLock));
 }
 
+/// An entry's arrival is the earliest time of any mark at or after its position.
 #[test]
 fn a_mark_covers_all_entries_before_it() {
     let mark = |position, seconds| ArrivalMark { position, arrived_by: at(seconds) };
@@ -87,6 +92,8 @@ fn a_mark_covers_all_entries_before_it() {
     assert_eq!(restarted.require_waited(PAYMENT, 3_600, at(3_600)), Ok(()), "it was read promptly");
 }
 
+/// Witness cosignatures prove that an entry existed before this signer read it, which moves the
+/// start of the wait back, but never before the entry's date.
 #[test]
 fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     let mut arrivals = Arrivals::default();
@@ -95,7 +102,7 @@ fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     assert!(!arrivals.prove(mark(6, 10)), "the mark covers only earlier entries");
     assert!(!arrivals.prove(mark(7, 90_001)), "the signer had read the entry earlier");
     assert!(arrivals.prove(mark(7, 5_000)));
-    assert!(!arrivals.prove(mark(7, 5_000)), "no news");
+    assert!(!arrivals.prove(mark(7, 5_000)), "a repeated mark changes nothing");
     assert!(arrivals.require_waited(PAYMENT, 3_600, at(8_599)).is_err());
     assert_eq!(arrivals.require_waited(PAYMENT, 3_600, at(8_600)), Ok(()));
     assert!(arrivals.prove(mark(90, 20)));
@@ -126,10 +133,11 @@ fn a_late_destination_cools_off_from_its_arrival() {
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));
     assert_eq!(cooled(&arrivals, &other, 5_000), Ok(()));
     assert!(arrivals.prove(ArrivalMark { position: 7, arrived_by: at(30) }));
-    assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "its date is good enough then");
+    assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "the entry is no longer late");
 }
 
-/// It accepts the policy that is already in force.
+/// A newly enrolled signer trusts the dates of earlier policies and allowlist entries, but still
+/// enforces the time locks of pending transfers by its own clock.
 #[test]
 fn a_new_signer_waits_for_transfers_but_not_for_the_policy() {
     let mut arrivals = Arrivals::default();
@@ -144,6 +152,7 @@ fn a_new_signer_waits_for_transfers_but_not_for_the_policy() {
     assert!(!arrivals.waits.contains_key(&WaitStart::Policy(POLICY)));
 }
 
+/// The journal's arrivals and marks are needed only while the log is replayed at startup.
 #[test]
 fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
     let arrivals = (0..10_000).map(|number| {

@@ -1,5 +1,9 @@
-//! Tests which shards of a backup rebuild a share, with random secrets and random choices of
-//! officers.
+//! Tests backups of a key share, which is split among security officers by verifiable secret
+//! sharing. Each officer holds one *shard* as a 24-word mnemonic, and the public *commitment* lets
+//! each shard be verified on its own.
+//!
+//! Any threshold of shards must rebuild the share. Too few, foreign or mistyped shards must be
+//! refused.
 
 use std::collections::BTreeSet;
 
@@ -15,19 +19,20 @@ use super::*;
 
 const PROTOCOLS: [Protocol; 2] = [Protocol::FrostSecp256k1Tr, Protocol::FrostEd25519];
 
-/// A scalar that is not zero and below both curves' orders, read big-endian or little-endian.
+/// Forces `bytes` into a nonzero scalar below both curves' orders, in either byte order.
 fn scalar(bytes: [u8; 32]) -> Secret {
     let mut bytes = bytes;
     (bytes[0], bytes[31], bytes[16]) = (0, 0, 1);
     Secret::new(bytes.to_vec())
 }
 
+/// Returns the mnemonics of the officers numbered `who` (from 1), as they would type them in.
 fn typed(split: &Split, who: &[u16]) -> BackupShards {
     let shard = |number: &u16| (*number, split.shards[usize::from(*number) - 1].to_text());
     who.iter().map(shard).collect()
 }
 
-/// Number of officers, number of shards needed, and the officers who bring theirs.
+/// Generates the number of officers, the threshold, and a large enough subset of the officers.
 fn choice() -> impl Strategy<Value = (u16, u16, BTreeSet<u16>)> {
     (2_u16..=10).prop_flat_map(|officers| {
         (2..=officers).prop_flat_map(move |threshold| {
@@ -62,7 +67,7 @@ proptest! {
 }
 
 proptest! {
-    // A refusal takes half a second, because each other word is tried to name a wrong one.
+    // Few cases, because a refusal takes half a second: it tries all other words to locate a typo.
     #![proptest_config(ProptestConfig::with_cases(repetitions::part_or_all(2, 16)))]
 
     #[test]
@@ -71,8 +76,8 @@ proptest! {
         second in any::<[u8; 32]>(),
     ) {
         let protocol = Protocol::FrostSecp256k1Tr;
-        // Shards of another share, and of the same share split a second time. A backup of another
-        // epoch, key or signer is one of the two.
+        // Mix in a shard of another share, then one from a second split of the same share. These
+        // two cases cover any backup of another epoch, key or signer.
         let ours = split(protocol, &scalar(first), 3, 2).unwrap();
         for other in [scalar(second), scalar(first)] {
             let other = split(protocol, &other, 3, 2).unwrap();
@@ -81,6 +86,7 @@ proptest! {
             let refusal = rebuild(protocol, &ours.commitment, &shards).err();
             prop_assert_eq!(refusal, Some(BackupError::Foreign { number: 2, wrong_word: None }));
         }
+        // Officer 1's shard, presented as officer 2's.
         let swapped = typed(&ours, &[1]).remove(&1).unwrap();
         let refusal = check(protocol, &ours.commitment, 2, &swapped).err();
         prop_assert_eq!(refusal, Some(BackupError::Foreign { number: 2, wrong_word: None }));
@@ -112,7 +118,7 @@ fn a_changed_word_is_refused_and_located() {
     assert!(checksums.contains(&SeedPhraseError::Unknown(5).to_string()));
 }
 
-/// Shard 1 with only word 3 changed and a valid checksum, if such a word exists.
+/// Searches for a variant of shard 1 that differs only in word 3 and still has a valid checksum.
 fn same_checksum(split: &Split) -> Option<SecretText> {
     let last = |text: &SecretText| text.expose().rsplit(' ').next().unwrap().to_owned();
     let right = split.shards[0].to_text();
@@ -128,10 +134,11 @@ fn same_checksum(split: &Split) -> Option<SecretText> {
     })
 }
 
-/// One in 256 changed words passes BIP 39's checksum. The commitment catches it.
+/// One in 256 wrong words passes the BIP 39 checksum. The commitment still catches it.
 #[test]
 fn a_wrong_word_with_a_valid_checksum_is_refused_and_located() {
     let protocol = Protocol::FrostSecp256k1Tr;
+    // Shards are random and may have no such variant, so try several splits.
     let (split, text) = (0..9)
         .find_map(|_| {
             let split = split(protocol, &scalar([3; 32]), 2, 2).unwrap();

@@ -1,9 +1,11 @@
-//! Tests which sealing keys a `signer.toml` may name.
+//! Tests the `[sealing]` section of `signer.toml`, which selects the key that encrypts the signer's
+//! files at rest: exactly one of a passphrase, an HSM key or a Vault key.
 
 use std::path::PathBuf;
 
 use super::{Config, Sealing};
 
+/// Parses a minimal configuration followed by `rest`, and returns its sealing key or the error.
 fn read(rest: &str) -> Result<Sealing, String> {
     let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
     let config = Config::parse(&format!("{fixed}{rest}"));

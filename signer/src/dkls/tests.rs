@@ -1,8 +1,13 @@
-//! Tests what only threshold ECDSA has: which participant is blamed for a wrong message, and that
-//! each value has one encoding. `threshold/tests.rs` tests what all protocols share.
+//! Tests specific to threshold ECDSA (DKLs23): which participant is blamed for an invalid message,
+//! and that encodings are canonical. `threshold/tests.rs` covers what all protocols share, and
+//! `docs/audit/threshold-ecdsa.md` describes the attacks. A wrong accusation matters because it can
+//! get an honest signer banned.
 //!
-//! The `wire` has the messages of a round, which a test can change before they are delivered.
-//! `wire.forge` changes a private one, and `honest` changes nothing.
+//! The harness calls a closure before each round is delivered, with the round's number and its
+//! messages (`wire`). `wire.forge` tampers with a private message, and `honest` changes nothing.
+//!
+//! A *ceremony* is a DKG or a refresh. A *fragment* is the evaluation of a participant's random
+//! polynomial that it sends to another participant.
 
 use std::sync::{Arc, OnceLock};
 
@@ -38,8 +43,7 @@ fn payload() -> SigningPayload {
 
 #[test]
 fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
-    // Round 1 sends points of one polynomial. Points that don't fit together don't show who is
-    // wrong.
+    // Round 1 sends fragments. Inconsistent fragments don't reveal which sender cheated.
     let ended = generate(&Dkls23, 2, 3, |round, wire| {
         if round == 1 {
             wire.forge(2, 1, |bytes| bytes[31] ^= 1);
@@ -50,7 +54,7 @@ fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
             .values()
             .all(|end| matches!(end, Err(RoundError::Failed(_) | RoundError::Malformed(2))))
     );
-    // Rounds 2 and 3 send commitments and openings.
+    // Rounds 2 and 3 broadcast commitments and their openings, so tampering is attributable.
     for (round, place) in [(2, 40), (3, 50)] {
         let ended = generate(&Dkls23, 2, 3, |at, wire| {
             if at == round {
@@ -87,7 +91,7 @@ fn a_cheating_signer_is_named() {
     }
 }
 
-/// Two participants cheat. Each changes its messages to the other one and to the honest signer.
+/// Two of three signers cheat, each in its messages to the other cheater and to the honest signer.
 #[test]
 fn four_changed_messages_at_once_blame_no_honest_signer() {
     let shares = successes(generate(&Dkls23, 3, 3, honest));
@@ -104,31 +108,36 @@ fn four_changed_messages_at_once_blame_no_honest_signer() {
     }
 }
 
+/// In a repair, the helpers' *terms* sum to the lost share. A tampered term must make the repair
+/// fail.
 #[test]
 fn a_wrong_term_does_not_repair_a_lost_share() {
     let old = two_of_three(&Dkls23);
     let lost = Change::refresh([1, 3]).joining(2, 2);
     let ended = change(&Dkls23, 2, &old, &lost, |round, wire| {
         if round == 1 {
-            // The changed term follows the fragment (32 bytes), the variant and two numbers.
+            // Byte 40 is in the term, which follows the fragment (32 bytes), the enum tag and two
+            // numbers.
             wire.forge(1, 2, |bytes| bytes[40] ^= 1);
         }
     });
     assert!(matches!(ended[&2], Err(RoundError::Failed(_) | RoundError::Malformed(1))));
 }
 
+/// A signer restored from a backup has only its secret scalar. It gets the session ID and chain
+/// code from the others, who must all agree.
 #[test]
 fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
     let old = two_of_three(&Dkls23);
     let restored = Change { joining: Some(1), ..Change::refresh(1..=3) };
     let ended = change(&Dkls23, 2, &old, &restored, |round, wire| {
         if round == 1 {
-            // The changed session id follows the fragment, the variant and a length.
+            // Byte 40 is in the session ID, which follows the fragment, the enum tag and a length.
             wire.forge(2, 1, |bytes| bytes[40] ^= 1);
         }
     });
     assert!(matches!(ended[&1], Err(RoundError::Failed(_))));
-    // A participant that needs its setup data restored must get it from everybody.
+    // Every other participant must send the setup data; omitting it is an error too.
     let ended = change(&Dkls23, 2, &old, &restored, |round, wire| {
         if round == 1 {
             cheat(wire, |message: &mut Round1Message| message.joiner_data = JoinerData::Nothing);
@@ -138,7 +147,8 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
     assert!(error.to_string().contains("participant 2 has another plan"), "{error}");
 }
 
-/// In the first run, participant 1 was restored. After a rollback, the same epoch is only a refresh.
+/// After a log rollback, an epoch that first restored participant 1 can be rerun as a plain
+/// refresh. A round 1 message replayed from the first run must not incriminate its honest sender.
 #[test]
 fn a_first_message_of_another_plan_blames_nobody() {
     let old = two_of_three(&Dkls23);
@@ -155,19 +165,20 @@ fn a_first_message_of_another_plan_blames_nobody() {
     assert_eq!(error.culprit(), None);
 }
 
+/// Decodes the private message from `sender` to `receiver`.
 fn read<T: Serialize + DeserializeOwned>(wire: &Wire, sender: u16, receiver: u16) -> T {
     decode(wire.private_messages[&receiver][&sender].expose(), sender).unwrap()
 }
 
-/// Lets participant 2 change the values in its private message to participant 1.
+/// Makes participant 2 alter the decoded contents of its private message to participant 1.
 fn cheat<T: Serialize + DeserializeOwned>(wire: &mut Wire, alter: impl FnOnce(&mut T)) {
     let mut message: T = read(wire, 2, 1);
     alter(&mut message);
     wire.forge(2, 1, |bytes| *bytes = encode(&message).unwrap());
 }
 
-/// With as many participants as the threshold, any fragments lie on one polynomial. So only its value at
-/// 0 shows the fault.
+/// With exactly `threshold` participants, any fragments lie on some polynomial of the right degree,
+/// so only its nonzero value at 0 reveals the tampering.
 #[test]
 fn a_refresh_cannot_change_the_key() {
     let old = two_of_three(&Dkls23);
@@ -179,13 +190,15 @@ fn a_refresh_cannot_change_the_key() {
     assert!(ended.values().all(|end| matches!(end, Err(RoundError::Failed(_)))));
 }
 
+/// Participant 2 picks its fragment to cancel the others', so that participant 1's old share would
+/// stay valid.
 #[test]
 fn a_refresh_cannot_leave_a_share_as_it_was() {
     let old = two_of_three(&Dkls23);
     let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
         if round == 1 {
-            // Each polynomial is a line through 0, so participant 2 can halve its points to get those of
-            // participant 1.
+            // Each polynomial is a line through the origin, so participant 2 can halve the
+            // fragments that it received to get those of participant 1.
             let fragment = |sender| read::<Round1Message>(wire, sender, 2).fragment;
             let sum = (fragment(1) + fragment(3)) * Scalar::from(2_u64).invert().unwrap();
             cheat(wire, |message: &mut Round1Message| message.fragment = -sum);
@@ -195,6 +208,8 @@ fn a_refresh_cannot_leave_a_share_as_it_was() {
     assert_eq!(*error, RoundError::Failed("the fragments cancel each other out".to_owned()));
 }
 
+/// A proof of knowledge doesn't name its author, so participant 2 could pass off participant 1's as
+/// its own without holding a share.
 #[test]
 fn a_copied_proof_ends_the_ceremony() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
@@ -221,7 +236,7 @@ fn a_proof_of_the_wrong_size_is_refused_without_a_panic() {
         short.rand_commitments.truncate(length);
         assert!(!DLogProof::verify(&short, b"session"));
     }
-    // The library subtracts a challenge's length from 32.
+    // The library subtracts the challenge's length from 32, which must not underflow.
     for length in [0, 33] {
         let mut part = proof.proofs[0].clone();
         part.challenge = vec![1; length];
@@ -239,7 +254,7 @@ fn a_participant_that_leaves_out_its_proofs_is_named() {
     assert!(matches!(ended[&1], Err(RoundError::Culprit { culprit: 2, .. })));
 }
 
-/// Participant 2 returns the set-up of participant 1 as its own.
+/// Reflection attack: participant 2 sends participant 1's multiplication setup back as its own.
 #[test]
 fn a_pairs_set_up_is_valid_in_one_direction_only() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
@@ -252,7 +267,8 @@ fn a_pairs_set_up_is_valid_in_one_direction_only() {
     assert!(matches!(ended[&1], Err(RoundError::Culprit { culprit: 2, .. })));
 }
 
-/// Checks that both signers stop and that neither blames the other, if each has its own session.
+/// Signs with signer 1 in session `first` and signer 2 in session `second`, and asserts that both
+/// abort without blaming the other.
 #[track_caller]
 fn fails_without_blame(shares: &Shares, first: &SigningSession, second: &SigningSession) {
     let first_start = shares[&1].start_signing(first).unwrap();
@@ -263,6 +279,8 @@ fn fails_without_blame(shares: &Shares, first: &SigningSession, second: &Signing
     }
 }
 
+/// The server must not be able to frame an honest signer by giving the signers different session
+/// IDs, hashes or numbers of hashes.
 #[test]
 fn signers_that_see_different_sessions_blame_nobody() {
     let shares = two_of_three(&Dkls23);
@@ -276,7 +294,7 @@ fn signers_that_see_different_sessions_blame_nobody() {
     }
 }
 
-/// Signs after participant 1 has got another result of the ceremony than participant 2.
+/// Alters participant 1's result of the DKG, and asserts that signing then aborts without blame.
 #[track_caller]
 fn fails_after_disagreement(alter: impl FnOnce(&mut Party)) {
     let mut shares = two_of_three(&Dkls23);
@@ -298,7 +316,8 @@ fn a_signing_session_is_bound_to_the_ceremony_of_its_shares() {
     fails_after_disagreement(|party| party.session_id[0] ^= 1);
 }
 
-/// A restarted signer has forgotten the ids of its sessions, so the server can use one again.
+/// A restarted signer no longer knows its past session IDs, so the server can reuse one and replay
+/// that session's messages.
 #[test]
 fn a_replay_under_the_same_session_id_blames_nobody() {
     let shares = two_of_three(&Dkls23);
@@ -316,6 +335,7 @@ fn a_replay_under_the_same_session_id_blames_nobody() {
     }
 }
 
+/// Domain separation: the library's hash tags are distinct, and each ends in a version.
 #[test]
 fn each_hash_of_the_library_has_its_own_versioned_tag() {
     for (position, tag) in ALL_TAGS.iter().enumerate() {
@@ -324,12 +344,17 @@ fn each_hash_of_the_library_has_its_own_versioned_tag() {
     }
 }
 
-/// Real messages of one ceremony and one signing session, as a start for fuzzing.
+/// Real messages from one DKG and one signing session, as seeds for the property tests.
 struct Samples {
+    /// Participant 1's broadcast in each DKG round.
     ceremony: Vec<Vec<u8>>,
+    /// Participant 1's private message to participant 2 in each DKG round.
     private_messages: Vec<Vec<u8>>,
+    /// The same for each signing round.
     signing: Vec<Vec<u8>>,
+    /// The public key package.
     public: Vec<u8>,
+    /// Participant 1's stored share.
     share: Vec<u8>,
 }
 
@@ -358,7 +383,7 @@ fn samples() -> &'static Samples {
     })
 }
 
-/// Whether `bytes` are refused, or are the only encoding of the value they decode to.
+/// Returns whether `bytes` are either rejected as malformed or the canonical encoding of a `T`.
 fn survives<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     match decode::<T>(bytes, 7) {
         Ok(value) => encode(&value).unwrap() == bytes,
@@ -394,7 +419,8 @@ fn real_messages_decode() {
     assert!(DklsPublic::from_bytes(&[samples.public.as_slice(), &[0]].concat()).is_err());
 }
 
-/// The server plans payments with at most this many inputs.
+/// The server plans payments with at most `MAX_ECDSA_HASHES` inputs, and messages travel
+/// hex-encoded.
 #[test]
 fn the_messages_of_the_largest_payment_fit_into_a_frame() {
     let longest = samples().signing.iter().map(Vec::len).max().unwrap();
@@ -424,7 +450,7 @@ proptest! {
         prop_assert!(all_survive(&bytes));
     }
 
-    /// A signer responds to a changed message with an error, never with a panic.
+    /// A signer rejects a tampered message with an error, never with a panic.
     #[test]
     fn a_signer_survives_any_message(
         round in 1_usize..=2, place in any::<prop::sample::Index>(), flip in 1_u8..,

@@ -1,10 +1,12 @@
-//! Tests what only FROST has: child keys of both parities, gaps in the participants' numbers, and
-//! naming everybody who cheats in a change of shares. `threshold/tests.rs` tests what all protocols
+//! Tests specific to FROST: child keys of both parities, gaps in the participant numbers, and
+//! identifying the cheater in a refresh or reshare. `threshold/tests.rs` covers what all protocols
 //! share.
 //!
-//! The `wire` has the messages of a round, which a test can change before they are delivered, and
-//! `honest` changes nothing. *Parity* is that of a public key's y coordinate: Taproot keys have only
-//! x, so half of all private keys are negated before they sign.
+//! The harness calls a closure before each round is delivered, with the round's number and its
+//! messages (`wire`), which it may tamper with; `honest` changes nothing.
+//!
+//! *Parity* is that of a public key's y coordinate. Taproot keys are x-only (BIP 340), so half of
+//! all private keys are negated before signing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +32,7 @@ use crate::threshold::{
 
 const FROST: [Protocol; 2] = [&TAPROOT, &ED25519];
 const MESSAGE: [u8; 32] = [7; 32];
+/// Key sizes as (threshold, participants).
 const SIZES: [(u16, u16); 4] = [(2, 3), (3, 5), (5, 7), (7, 10)];
 
 fn payload(index: u32) -> SigningPayload {
@@ -37,6 +40,7 @@ fn payload(index: u32) -> SigningPayload {
     SigningPayload { path, message: MESSAGE.to_vec() }
 }
 
+/// Asserts that `signers` can produce a valid signature.
 #[track_caller]
 fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &[payload(3)]);
@@ -55,13 +59,13 @@ fn taproot_keys_sign_for_addresses_of_both_parities() {
     let mut parities = BTreeSet::new();
     for (payload, signature) in payloads.iter().zip(&signatures) {
         let child = GroupKey::from_bytes(&key).unwrap().child(payload.path.unwrap()).unwrap();
-        // Verifies with k256 as well, because `combine` already verified with libsecp256k1.
+        // Verify independently with k256; `combine` has already verified with libsecp256k1.
         let key = VerifyingKey::from_bytes(&child.output_key().serialize()).unwrap();
         let signature = k256::schnorr::Signature::try_from(signature.as_slice()).unwrap();
         key.verify_prehash(&MESSAGE, &signature).unwrap();
         parities.insert(child.to_bytes()[0]);
     }
-    assert_eq!(parities, BTreeSet::from([2, 3]), "twelve children of one parity");
+    assert_eq!(parities, BTreeSet::from([2, 3]), "all twelve children have the same parity");
 }
 
 #[test]
@@ -82,6 +86,8 @@ fn an_ed25519_signature_verifies_with_ed25519_dalek() {
     }
 }
 
+/// Nonce reuse would leak the share, so even identical payloads in a repeated session get fresh
+/// nonces.
 #[test]
 fn each_message_of_a_session_has_its_own_nonces() {
     for protocol in FROST {
@@ -106,6 +112,8 @@ fn a_share_that_changed_in_memory_begins_no_session() {
     assert!(matches!(refused, Some(RoundError::Corrupt(_))));
 }
 
+/// Participant 2 replays participant 3's round 1 broadcast, with its proof of knowledge, as its
+/// own.
 #[test]
 fn a_proof_of_knowledge_binds_its_participant() {
     for protocol in FROST {
@@ -131,10 +139,13 @@ fn a_wrong_share_of_a_new_key_names_its_sender() {
     }
 }
 
+/// Runs an honest refresh or reshare and returns the new shares.
 fn changed(protocol: Protocol, threshold: u16, shares: &Shares, to: &Change) -> Shares {
     successes(change(protocol, threshold, shares, to, honest))
 }
 
+/// Asserts that the public key is unchanged, and that the new shares agree on the public key
+/// package.
 fn check_same_key(before: &Shares, after: &Shares) {
     let first = after.values().next().unwrap();
     assert_eq!(before.values().next().unwrap().public_key(), first.public_key());
@@ -152,7 +163,7 @@ fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
             let after = changed(protocol, threshold, &before, &Change::refresh(1..=count));
             check_same_key(&before, &after);
             signs(protocol, &after, &last);
-            // First another signer takes over the last number, then a new number is added.
+            // First replace the last participant with a new signer, then add one more participant.
             let replaced = Change::refresh(1..count).joining(count, threshold);
             let after = changed(protocol, threshold, &after, &replaced);
             check_same_key(&before, &after);
@@ -188,7 +199,8 @@ fn shares_can_change_repeatedly_with_gaps_in_the_numbers() {
     }
 }
 
-/// An attacker's key package, read from the stored share.
+/// Extracts the raw key package from a stored share, as an attacker who stole it would. The layout
+/// is the participant (2 bytes), a length (4 bytes), then the package.
 fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
     let bytes = shares[&participant].to_bytes().unwrap();
     let (length, rest) = bytes.expose()[2..].split_first_chunk::<4>().unwrap();
@@ -196,8 +208,9 @@ fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
     KeyPackage::deserialize(&rest[..length]).unwrap()
 }
 
-/// Tries what an attacker would: sign with the bare library, without our checks, and reconstruct the
-/// private key.
+/// Asserts that the `old` shares of participants `mixed`, together with the `new` shares of
+/// `fresh`, can neither reconstruct the private key nor sign with the library directly, bypassing
+/// our checks.
 fn cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
     let of_old = mixed.iter().map(|participant| stolen(old, *participant));
     let of_new = fresh.iter().map(|participant| stolen(new, *participant));
@@ -209,12 +222,13 @@ fn cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
     }
 }
 
+/// Interpolates a private key from the shares and returns its public key.
 fn put_together(packages: &[KeyPackage]) -> Vec<u8> {
     let key = frost::keys::reconstruct(packages).unwrap();
     frost::VerifyingKey::from(&key).serialize().unwrap()
 }
 
-/// Whether these shares produce a valid signature with the bare library.
+/// Returns whether these shares produce a valid signature when the library is called directly.
 fn bare_library(packages: &[KeyPackage], public: &[u8]) -> bool {
     let public = PublicKeyPackage::deserialize(public).unwrap();
     let mut nonces = BTreeMap::new();
@@ -249,12 +263,13 @@ fn an_old_share_is_useless_with_new_ones() {
             (1..=threshold).map(|participant| stolen(&after, participant)).collect();
         assert_eq!(put_together(&enough), before[&1].public_key());
         let public = after[&1].public_key_package();
-        assert!(bare_library(&enough, &public), "the attacker's way works with enough");
+        assert!(bare_library(&enough, &public), "the attack must work with enough current shares");
     }
 }
 
-/// The participants that are blamed when byte `at` of the message from `sender` to `to` in `round`
-/// is changed.
+/// Flips a bit in byte `at` (clamped to the last byte) of `sender`'s message in `round`, and
+/// returns the participants that get blamed. `to` is the private message's receiver, or `None` for
+/// the broadcast.
 fn named(plan: &Change, round: usize, sender: u16, to: Option<u16>, at: usize) -> BTreeSet<u16> {
     let before = successes(generate(&TAPROOT, 2, 3, honest));
     let flip = |bytes: &mut Vec<u8>| {
@@ -272,11 +287,14 @@ fn named(plan: &Change, round: usize, sender: u16, to: Option<u16>, at: usize) -
     culprits(&ended, sender)
 }
 
+/// Returns the participants blamed by the parties other than `sender`.
 fn culprits<T>(ended: &Results<T>, sender: u16) -> BTreeSet<u16> {
     let others = ended.iter().filter(|(participant, _)| **participant != sender);
     others.filter_map(|(_, result)| result.as_ref().err()?.culprit()).collect()
 }
 
+/// In a repair, each helper splits its contribution into *deltas* for the helpers, and sends the
+/// sum of those it receives, its *sigma*, to the joining participant.
 #[test]
 fn a_cheating_participant_of_a_change_is_named() {
     let joins = Change::refresh([1, 2]).joining(3, 2);

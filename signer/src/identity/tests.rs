@@ -1,5 +1,7 @@
-//! Tests that an identity is created once, opens with its passphrase only, and stores no secret in
-//! clear text.
+//! Tests the signer's long-term identity (its ID and its identity, sealing and witness keys): it is
+//! created once, opens only with its passphrase, and leaves no secret on disk in plaintext.
+//!
+//! The *enrollment* is the identity's public half, which users add to the governance configuration.
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
@@ -32,6 +34,8 @@ fn an_identity_opens_with_its_enrolled_keys() {
     VerifyingKey::from_bytes(&key).unwrap().verify_strict(b"a message", &signature).unwrap();
 }
 
+/// The whole identity of an air-gapped signer derives from its mnemonic, so a lost host can be
+/// rebuilt. It has neither a TLS configuration nor a witness key.
 #[test]
 fn an_offline_signer_is_its_mnemonic() {
     let mnemonic = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
@@ -43,7 +47,7 @@ fn an_offline_signer_is_its_mnemonic() {
     let (identity, _) = Identity::open(home.path(), &passphrase()).unwrap();
     assert_eq!(identity.signer(), enrollment.signer);
     assert_eq!(hex::encode(identity.identity_key()), enrollment.identity_key);
-    assert!(identity.tls_config(|_| true).is_err(), "it can never be connected");
+    assert!(identity.tls_config(|_| true).is_err(), "an air-gapped signer must not support TLS");
     assert_eq!(enrollment.link, None);
     let written = fs::read_to_string(home.path().join("enrollment.json")).unwrap();
     assert!(!written.contains("witness_key"), "{written}");
@@ -98,10 +102,13 @@ fn a_truncated_identity_is_malformed() {
         sealer.seal_file(&file, super::CONTEXT, bytes, IfExists::Replace).unwrap();
         Identity::open(home.path(), &passphrase()).err()
     };
+    // Correctly encrypted, so it is the parser that has to reject the short plaintext.
     assert!(matches!(put(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));
     assert!(put(whole.expose()).is_none());
 }
 
+/// Covers empty and overlong names, a line break, a bidirectional override, a terminal escape
+/// sequence and a path separator.
 #[test]
 fn a_name_that_could_mislead_a_reader_is_refused() {
     let home = tempdir().unwrap();

@@ -1,4 +1,9 @@
-//! Tests the journal on real files, cut or corrupted at every byte and written by many threads.
+//! Tests the signer's append-only journal on real files: truncation and corruption at every byte,
+//! crashes during compaction, locking, and concurrent appends.
+//!
+//! A *write* (or batch) is a group of records appended and synced together. A crash can tear only
+//! the last write, which is discarded on open. Damage anywhere else must be reported as corruption.
+//! The tests craft files with `line::write(records, first_sequence_number, batch_number)`.
 
 use std::{fs, path::Path, sync::Barrier, thread};
 
@@ -50,7 +55,8 @@ fn a_journal_is_opened_by_one_process_only() {
     Journal::create(&path).unwrap();
     let first = open(&path).unwrap();
     assert!(matches!(open(&path), Err(JournalError::InUse { .. })));
-    // A child process has such a copy between its fork and its exec.
+    // Dropping the journal must release the lock even while a duplicate descriptor is open, as it
+    // is in a child process between fork and exec.
     let _inherited = first.journal.lock().file.as_ref().unwrap().try_clone().unwrap();
     drop(first);
     assert!(open(&path).is_ok());
@@ -70,6 +76,7 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     journal.append_durable(&text(&["five"])).unwrap();
     drop(journal);
     assert_eq!(open(&path).unwrap().records, ["two", "four", "four", "five"]);
+    // A crash before the rename leaves the old journal next to a partial draft of the new one.
     for written in (0..=new.len()).step_by(23) {
         fs::write(&path, &old).unwrap();
         fs::write(home.path().join(DRAFT), &new[..written]).unwrap();
@@ -80,6 +87,8 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     }
 }
 
+/// A corrupt last write looks like a torn one and is discarded. Compaction therefore ends with a
+/// write that only repeats the last record, so that discarding it loses nothing.
 #[test]
 fn corruption_in_a_compacted_journal_loses_no_record() {
     let home = tempdir().unwrap();
@@ -114,7 +123,8 @@ fn an_incomplete_write_is_removed_entirely() {
         fs::write(&path, [before.as_slice(), &last[..length]].concat()).unwrap();
         let opened = open(&path).unwrap();
         assert_eq!(opened.records, ["a", "b", "c"]);
-        // A cut after an inner line leaves complete lines, but the batch is still incomplete.
+        // Truncating at a line boundary leaves valid lines, but the batch is still incomplete and
+        // must be discarded as a whole.
         let cut = TornWrite { offset: before.len(), bytes: length };
         assert_eq!(opened.cut, (length > 0).then_some(cut));
         opened.journal.append_durable(&text(&["d2"])).unwrap();
@@ -123,6 +133,7 @@ fn an_incomplete_write_is_removed_entirely() {
     }
 }
 
+/// Pages can reach the disk out of order, so a torn write may have a hole followed by valid lines.
 #[test]
 fn a_last_write_with_a_missing_page_is_removed() {
     let home = tempdir().unwrap();
@@ -176,6 +187,8 @@ fn a_record_of_an_unknown_kind_is_corrupt_and_not_skipped() {
     assert!(matches!(open(&path), Err(JournalError::Corrupt { .. })));
 }
 
+/// Group commit: concurrent appends are combined into fewer writes, without interleaving or
+/// reordering any caller's records.
 #[test]
 fn concurrent_callers_share_writes_and_keep_their_order() {
     let home = tempdir().unwrap();
@@ -213,6 +226,7 @@ fn concurrent_callers_share_writes_and_keep_their_order() {
         assert!(own.into_iter().eq(&wanted));
     }
     let bytes = fs::read_to_string(&path).unwrap();
+    // The third field of a line is its batch number, so the last line gives the number of writes.
     let last = bytes.lines().last().unwrap().split(' ').nth(2).unwrap().parse::<u32>().unwrap();
     assert!(last < threads * rounds, "no two callers ever shared a write");
 }

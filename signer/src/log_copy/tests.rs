@@ -1,6 +1,8 @@
-//! Tests the signer's copy of the log with real files and entries. The copy must contain all
-//! entries up to the head that the journal acknowledges, because the signer may have acted on them.
-//! After a crash it may reach further: complete entries stay, and an incomplete one is removed.
+//! Tests the signer's on-disk copy of the event log, with real files and hash-chained entries.
+//!
+//! The copy must contain every entry up to the *acknowledged* head (the one recorded in the
+//! signer's journal), because the signer may have acted on them. After a crash it may extend past
+//! that head: complete entries there are kept, and an incomplete one is removed.
 
 use std::{fs, path::Path};
 
@@ -9,13 +11,13 @@ use tempfile::tempdir;
 
 use super::{LogCopy, LogCopyError, OpenedLogCopy};
 
-/// Chained entries with their payloads, and the head after each.
+/// A hash-chained log: `(entry, payload)` pairs, and the head after each.
 struct Log {
     pairs: Vec<(Vec<u8>, Vec<u8>)>,
     heads: Vec<Head>,
 }
 
-/// Two logs of different flavors have different entries, from the first one on.
+/// Builds a log of `length` entries. Logs with different `flavor`s diverge from the first entry.
 fn log(length: u64, flavor: &str) -> Log {
     let mut head = Head::EMPTY;
     let mut log = Log { pairs: Vec::new(), heads: Vec::new() };
@@ -36,6 +38,7 @@ fn log(length: u64, flavor: &str) -> Log {
     log
 }
 
+/// Opens the copy, and also returns the positions of the entries that were replayed.
 fn open(path: &Path, acknowledged: Head) -> Result<(OpenedLogCopy, Vec<u64>), LogCopyError> {
     let mut seen = Vec::new();
     let opened = LogCopy::open(path, acknowledged, |entry: &EntryRef<'_>, _, _| {
@@ -45,6 +48,7 @@ fn open(path: &Path, acknowledged: Head) -> Result<(OpenedLogCopy, Vec<u64>), Lo
     Ok((opened, seen))
 }
 
+/// Verifies and commits these entries.
 fn push(copy: &mut LogCopy, pairs: &[(Vec<u8>, Vec<u8>)]) {
     for (entry, payload) in pairs {
         copy.verify(entry, payload).unwrap();
@@ -89,7 +93,8 @@ fn staged_entries_are_on_disk_only_after_the_commit() {
     assert_eq!(open(&path, log.heads[2]).unwrap().1, [1, 2, 3]);
 }
 
-/// It changes nothing.
+/// Tries a repeated entry, a gap, an entry of another log and a wrong payload. None of them changes
+/// the copy.
 #[test]
 fn an_entry_that_does_not_extend_the_copy_is_refused() {
     let home = tempdir().unwrap();
@@ -142,6 +147,7 @@ fn a_copy_without_the_acknowledged_entries_does_not_open() {
     assert_eq!(log.heads[2].position, position);
 }
 
+/// The callback stands in for the signer's validation of each replayed entry.
 #[test]
 fn a_copy_whose_entries_break_the_rules_does_not_open() {
     let home = tempdir().unwrap();
@@ -157,7 +163,7 @@ fn pages_have_every_entry_once() {
     let path = directory.path().join("log.jsonl");
     let log = log(1100, "pages");
     LogCopy::create(&path).unwrap();
-    // The copy knows the places of the first part from opening the file, and those of the second from writing it.
+    // Covers both sources of entry offsets: the scan when the file is opened, and later commits.
     for part in log.pairs.chunks(600) {
         let mut copy = LogCopy::open(&path, Head::EMPTY, |_, _, _| Ok(())).unwrap().copy;
         for (entry, payload) in part {

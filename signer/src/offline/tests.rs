@@ -1,4 +1,6 @@
-//! Tests signing with keys that are stored in files, on air-gapped hosts.
+//! Tests the standalone multisig cosigner behind `strongroom-signer offline`, which keeps its key
+//! in an encrypted file on an air-gapped host: key storage and derivation, PSBT signing, and the
+//! review that the operator sees before signing.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +22,7 @@ use tempfile::TempDir;
 use super::{Review, open_key, store_key};
 use crate::cosigner::{Cosigner, CosignerError};
 
+/// The BIP 48 derivation path of a testnet P2WSH multisig account.
 const ACCOUNT: &str = "48h/2h/0h/2h";
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 
@@ -31,6 +34,7 @@ fn new_mnemonic() -> SeedPhrase {
     SeedPhrase::from_entropy(&Secret::random(32)).unwrap()
 }
 
+/// Creates three random cosigners, each with the directory that holds its key file.
 fn cosigners() -> Vec<(TempDir, Cosigner)> {
     let cosigner = || {
         let directory = TempDir::new().unwrap();
@@ -40,13 +44,14 @@ fn cosigners() -> Vec<(TempDir, Cosigner)> {
     vec![cosigner(), cosigner(), cosigner()]
 }
 
+/// The descriptor of a multisig wallet that requires two of these keys.
 fn wallet(script_type: ScriptType, keys: &[(TempDir, Cosigner)]) -> Descriptor {
     let expressions = keys.iter().map(|(_, key)| key.expression(ACCOUNT).unwrap()).collect();
     Descriptor::new(script_type, 2, expressions).unwrap()
 }
 
-/// Spends one UTXO of 0.001, of which 0.0006 go to `pays`. With `None` everything except the fee goes
-/// back to the wallet.
+/// Builds a transaction that spends one UTXO of 0.001 LTC and sends 0.0006 LTC to `pays`. With
+/// `None`, everything except the fee returns to the wallet.
 fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
     let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 5 };
@@ -100,7 +105,8 @@ fn two_of_three_keys_spend_and_one_does_not() {
     for script_type in [ScriptType::P2wsh, ScriptType::P2tr] {
         let descriptor = wallet(script_type, &keys);
         let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
-        // The PSBT travels from the first host to the second and back.
+        // The PSBT goes from the first host to a second, which has only the exported descriptor,
+        // and then back.
         let first = unsigned.psbt_with(&[keys[0].1.sign(&unsigned).unwrap()]).unwrap();
         assert!(unsigned.combine(&unsigned.partials(first.as_slice()).unwrap()).is_err());
         let text = descriptor.export(bitcoin::NetworkKind::Test);
@@ -116,7 +122,8 @@ fn two_of_three_keys_spend_and_one_does_not() {
     }
 }
 
-/// So users can check with a second host that the first one hid nothing in its signatures.
+/// Signing is deterministic, so users can re-sign on a second host to check that the first one
+/// leaked nothing through its signatures.
 #[test]
 fn the_same_mnemonic_signs_the_same_file_again() {
     let keys = cosigners();
@@ -157,11 +164,11 @@ fn the_same_mnemonic_restores_the_same_key() {
     let wrong = Secret::new(b"another".to_vec());
     assert!(open_key(directory.path(), &wrong).is_err_and(|error| error.is::<SealError>()));
     let again = store_key(directory.path(), &passphrase(), &new_mnemonic());
-    assert!(matches!(again, Err(SealError::Write(_))), "a key is never written over");
+    assert!(matches!(again, Err(SealError::Write(_))), "a key must never be overwritten");
 }
 
-/// BIP 32's test vectors 1 and 2, as the crate `slip-10` 0.4.1 has them (Apache-2.0 or MIT). Each row has a seed, a
-/// path, the chain code and the public key.
+/// Uses BIP 32's test vectors 1 and 2, taken from the crate `slip-10` 0.4.1 (Apache-2.0 or MIT).
+/// Each row holds a seed, a path, the chain code and the public key.
 #[test]
 fn keys_derived_from_a_seed_match_bip_32() {
     let rows = include_str!("bip32-vectors.txt");
@@ -178,7 +185,7 @@ fn keys_derived_from_a_seed_match_bip_32() {
     }
 }
 
-/// Derives accounts from BIP 39's published test words, whose fingerprint is well known.
+/// Uses the BIP 39 test mnemonic `abandon … about`, whose fingerprint is well known.
 #[test]
 fn accounts_are_derived_like_in_other_wallets() {
     let directory = TempDir::new().unwrap();
@@ -187,7 +194,8 @@ fn accounts_are_derived_like_in_other_wallets() {
     let key = store_key(directory.path(), &passphrase(), &mnemonic).unwrap();
     assert_eq!(key.fingerprint().unwrap().to_string(), "73c5da0a");
     let expression = key.expression("84h/0h/0h").unwrap().to_string();
-    // BIP 84's account 0. Its published `zpub` has the same key with other version bytes.
+    // Account 0 of BIP 84's test vector. A `zpub` differs from the `xpub` only in its version
+    // bytes.
     let zpub = "zpub6rFR7y4Q2AijBEqTUquhVz398htDFrtymD9xYYfG1m4wAcvPhXNfE3EfH1r1ADqtfSdVCToUG868RvUUkgDKf31mGDtKsAYz2oz2AGutZYs";
     let mut bytes = bitcoin::base58::decode_check(zpub).unwrap();
     bytes[..4].copy_from_slice(&[0x04, 0x88, 0xb2, 0x1e]);

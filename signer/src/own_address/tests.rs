@@ -1,4 +1,8 @@
-//! Tests which addresses a signer confirms when the log may lie.
+//! Tests independent address verification: a signer confirms an address only if the log lists it
+//! and the signer derives the same address from its own key.
+//!
+//! The fixtures build the log's records by hand, so they can contain whatever a compromised server
+//! might write.
 
 use super::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,19 +14,22 @@ use strongroom_domain::{
 };
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-/// Two valid points: twice the secp256k1 generator, and the generator.
+/// The group public key that the signer holds: twice the secp256k1 generator.
 const KEY: &str = "02c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5";
+/// An attacker's public key: the secp256k1 generator.
 const OTHER: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
 
 fn path(index: u32) -> AddressPath {
     AddressPath { branch: Branch::Deposit, index }
 }
 
+/// The deposit address that the group public key `key` has at `index`.
 fn address(key: &str, index: u32) -> Address {
     let group = GroupKey::from_bytes(&hex::decode(key).unwrap()).unwrap();
     group.child(KeyPath::from(path(index))).unwrap().address(NETWORK).unwrap()
 }
 
+/// The log's record of a FROST key with this public key.
 fn active(key: &str) -> ActiveKey {
     let id = "00000000-0000-0000-0000-000000000009";
     ActiveKey {
@@ -51,6 +58,7 @@ fn active(key: &str) -> ActiveKey {
     }
 }
 
+/// The log's record of a wallet that lists these deposit addresses, each with its claimed index.
 fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
     let key = active(KEY).plan.key;
     let funds = Funds::Utxos(UtxoSet::default());
@@ -69,7 +77,7 @@ fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
     active_wallet
 }
 
-/// Asks a signer that holds [`KEY`], whatever key the log has.
+/// Queries a signer that holds [`KEY`], regardless of the key that the log records (`logged`).
 fn ask(
     active_wallet: &ActiveWallet,
     logged: &ActiveKey,
@@ -88,9 +96,10 @@ fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
     assert_eq!(by_place.path, format!("m/0/7 of key {}", key.plan.key));
     let by_text = ask(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
     assert_eq!(by_place, by_text);
+    // QR codes carry bech32 addresses in uppercase.
     let scanned = address(KEY, 7).as_str().to_uppercase().parse().unwrap();
     assert_eq!(ask(&active_wallet, &key, &AddressQuery::Text(scanned)), Ok(by_text));
-    // The path decides: seven paths give seven different addresses.
+    // Sanity check: different paths give different addresses.
     let addresses: BTreeSet<_> = (0..7).map(|index| address(KEY, index)).collect();
     assert_eq!(addresses.len(), 7);
 }
@@ -107,8 +116,7 @@ fn a_forged_address_in_the_log_is_refused_with_a_warning() {
         assert_eq!((logged, derived), (&forged, &address(KEY, 7)));
         assert!(refusal.to_string().starts_with("DO NOT USE"));
     }
-    // Two addresses are swapped. Both belong to the key, but neither is at the path that the log
-    // names.
+    // Swap two addresses. Both belong to the key, but neither is at the path that the log claims.
     let swapped = self::active_wallet(&[(0, address(KEY, 7)), (7, address(KEY, 0))]);
     let refusal = ask(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::Forged { .. }));

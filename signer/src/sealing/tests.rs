@@ -1,4 +1,6 @@
-//! Tests that encrypted messages open for one purpose only.
+//! Tests the authenticated encryption (*sealing*) of private messages between signers. A message
+//! must decrypt only for its receiver, from its sender, and in its original context: protocol,
+//! session, round and direction.
 
 use strongroom_secrets::Secret;
 use uuid::Uuid;
@@ -30,7 +32,7 @@ fn a_message_opens_for_its_receiver() {
     assert!(again.open(&alice.public(), &context(), &sealed).unwrap() == secret());
 }
 
-/// Both directions share the box's key, so a counter would repeat nonces.
+/// Both directions share one symmetric key, so per-sender counters would repeat nonces.
 #[test]
 fn no_nonce_is_used_twice_in_either_direction() {
     let alice = SealingKey::generate();
@@ -67,7 +69,8 @@ fn nobody_but_the_receiver_opens_a_message() {
     let sealed = alice.seal(&bob.public(), &context(), &secret()).unwrap();
     assert!(eve.open(&alice.public(), &context(), &sealed).is_err());
     assert!(bob.open(&eve.public(), &context(), &sealed).is_err());
-    // Both directions share the box's key, but their contexts differ.
+    // A reflection attack: both directions share one symmetric key, so only the context stops Alice
+    // from accepting her own message as Bob's reply.
     let reply =
         MessageContext { sender: context().receiver, receiver: context().sender, ..context() };
     assert!(alice.open(&bob.public(), &reply, &sealed).is_err());
@@ -86,6 +89,7 @@ fn a_changed_or_truncated_message_is_refused() {
     }
 }
 
+/// A small-order public key would make the X25519 shared secret predictable.
 #[test]
 fn points_of_small_order_are_refused_as_keys() {
     // The points of order 1, 2 and 4 in Montgomery form, and p itself (RFC 7748, section 6.1).

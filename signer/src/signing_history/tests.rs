@@ -1,4 +1,12 @@
-//! Tests that what a signer recorded stays recorded, over restarts and with concurrent requests.
+//! Tests that the signing history prevents double payments across restarts, journal compaction and
+//! concurrent requests.
+//!
+//! - An *attempt* is one candidate transaction of a transfer. Two attempts *exclude* each other if
+//!   at most one can confirm, which here means that they use the same account nonce.
+//! - An *abstention* is the signer's promise never to sign a transfer's payment.
+//! - The *acknowledged* head is the last log entry that the journal records as verified.
+//! - A *mark* records that all entries up to a position had arrived by a given time. Waiting
+//!   periods and velocity limits rely on marks.
 
 use std::{fs, path::Path};
 
@@ -14,12 +22,14 @@ use super::{
 };
 use crate::{airgap::changes::ApprovalRules, journal::Journal};
 
+/// A log head at `position`, with a dummy leaf hash.
 fn head(position: u64) -> Head {
     let leaf = Digest([u8::try_from(position).unwrap(); 32]);
     Head { position: Position::new(position).unwrap(), leaf }
 }
 
-/// Attempt `attempt` of a transfer, with this account nonce and maximum fee per gas.
+/// Builds attempt number `attempt` of a transfer. The nonce determines what it conflicts with; the
+/// fee only varies its bytes.
 fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee_per_gas: u64) -> MaybeSigned {
     let transfer = TransferId(Uuid::from_u128(transfer));
     let unsigned = Bytes([nonce.to_be_bytes(), max_fee_per_gas.to_be_bytes()].concat());
@@ -27,7 +37,7 @@ fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee_per_gas: u64) -> Ma
     MaybeSigned { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
 }
 
-/// When attempts are noted.
+/// The signer's clock in these tests.
 const NOW: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
 
 fn open(path: &Path) -> SigningHistory {
@@ -42,11 +52,13 @@ fn journal() -> (tempfile::TempDir, std::path::PathBuf) {
     (directory, path)
 }
 
+/// Durably records an attempt that was checked at this log position. Panics if it is refused.
 fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64) {
     let noted = at.note(maybe_signed.clone(), false, head(position), NOW).unwrap();
     at.make_durable(noted).unwrap();
 }
 
+/// Tries to record an attempt that must be refused, and returns the error code.
 fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
     at.note(maybe_signed.clone(), false, head(9), NOW).err().unwrap().code
 }
@@ -57,7 +69,7 @@ fn only_an_attempt_that_excludes_the_recorded_one_is_allowed() {
     let signing_history = open(&path);
     record_signing(&signing_history, &attempt(1, 1, 7, 10), 3);
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
-    // The same account nonce, so the chain accepts only one of the two.
+    // A fee bump: it has the same account nonce, so only one of the two can confirm.
     record_signing(&signing_history, &attempt(1, 2, 7, 20), 4);
     // Another transfer is not affected.
     record_signing(&signing_history, &attempt(2, 1, 8, 10), 5);
@@ -68,8 +80,8 @@ fn only_an_attempt_that_excludes_the_recorded_one_is_allowed() {
     record_signing(&signing_history, &attempt(1, 1, 7, 10), 5);
 }
 
-/// Its journal tells a signer about expiries, too. It goes by its own clock.
-/// Attempts are unrelated if they share nothing.
+/// Two attempts are unrelated if they share no nonce or UTXO, so both could confirm. The signer
+/// reads the first one's expiry from its journal, and compares it with its own clock.
 #[test]
 fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
     let (_directory, path) = journal();
@@ -97,7 +109,7 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
     assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
     let cancellation = signing_history.note(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
     signing_history.make_durable(cancellation).unwrap();
-    // Nothing is signed after the cancellation either.
+    // The abstention still applies after the cancellation.
     assert_eq!(refusal(&signing_history, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConflict);
 }
 
@@ -116,7 +128,7 @@ fn the_acknowledged_head_never_goes_back() {
     let signing_history = open(&path);
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
-    // Noted in one request, made durable in the other.
+    // Two concurrent requests, of which the one with the later head reaches the disk first.
     let early = signing_history.note(first, false, head(3), NOW).unwrap();
     let late = signing_history.note(second, false, head(4), NOW).unwrap();
     signing_history.make_durable(late).unwrap();
@@ -126,6 +138,7 @@ fn the_acknowledged_head_never_goes_back() {
     assert_eq!(open(&path).acknowledged(), head(4));
 }
 
+/// Retried requests must not fill the disk.
 #[test]
 fn a_repeated_attempt_is_not_written_again() {
     let (_directory, path) = journal();
@@ -135,10 +148,11 @@ fn a_repeated_attempt_is_not_written_again() {
     let length = fs::metadata(&path).unwrap().len();
     record_signing(&signing_history, &first_attempt, 3);
     assert_eq!(fs::metadata(&path).unwrap().len(), length);
+    // With a newer head, the attempt is written again.
     record_signing(&signing_history, &first_attempt, 4);
     assert!(fs::metadata(&path).unwrap().len() > length);
-    // The same attempt is noted twice before either is on disk. The second one writes its own
-    // record.
+    // Two requests note the same attempt before either is on disk. The second must write the record
+    // itself, because the first may never finish.
     let maybe_signed = attempt(2, 1, 8, 10);
     let first = signing_history.note(maybe_signed.clone(), false, head(4), NOW).unwrap();
     let second = signing_history.note(maybe_signed, false, head(4), NOW).unwrap();
@@ -156,7 +170,8 @@ fn a_repeated_attempt_is_not_written_again() {
     assert_eq!((count_of(1), count_of(2)), (2, 1));
 }
 
-/// The log may be rolled back to before the end of a transfer.
+/// Compaction must keep the records of finished transfers too, because a rollback of the log can
+/// reopen them.
 #[test]
 fn a_compacted_journal_still_has_every_attempt_and_promise() {
     let (_directory, path) = journal();
@@ -175,7 +190,7 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
     drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
     drop(open(&path).compact(NOW, 1_000).unwrap());
-    assert_eq!(fs::metadata(&path).unwrap().len(), length, "it isn't worth it");
+    assert_eq!(fs::metadata(&path).unwrap().len(), length, "too few obsolete records to compact");
     drop(open(&path).compact(NOW, 50).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length / 10);
     let signing_history = open(&path);
@@ -186,7 +201,8 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
     assert_eq!(signing_history.acknowledged(), head(51));
 }
 
-/// Otherwise an offline signer would take its own disk for an older copy.
+/// An air-gapped signer that lost the record of a session would mistake its own disk for an
+/// outdated copy.
 #[test]
 fn a_compacted_journal_still_has_every_offline_session() {
     let (_directory, path) = journal();
@@ -215,6 +231,8 @@ fn a_compacted_journal_still_has_every_offline_session() {
     assert_eq!(signing_history.last_offline_session().as_ref(), offline_sessions.last());
 }
 
+/// Of the marks that are too old for any limit, only the newest is kept. It shows that all earlier
+/// entries are old too.
 #[test]
 fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
     let (_directory, path) = journal();
@@ -247,6 +265,7 @@ fn marks_are_at_least_ten_seconds_apart() {
     let arrivals = open(&path).take_known_arrivals();
     let seconds: Vec<_> = arrivals.marks.iter().map(|mark| mark.position).collect();
     assert_eq!(seconds, (0..10).map(|mark| mark * 10 + 1).collect::<Vec<u64>>());
+    // Marks are written often, so each must stay small.
     let lines = fs::read_to_string(&path).unwrap();
     let longest = lines.lines().filter(|line| line.contains("marked")).map(str::len).max();
     assert!(longest.unwrap() < 160, "{longest:?}");
@@ -256,7 +275,8 @@ fn marks_are_at_least_ten_seconds_apart() {
 fn entries_that_no_wait_and_no_limit_needs_get_one_mark_an_hour() {
     let (_directory, path) = journal();
     let at = open(&path);
-    // The first entry and the third start a waiting time.
+    // Each pair is the time of a read, and the last entry so far that starts a waiting period. Only
+    // entries 1 and 3 start one; entry 5 is marked because an hour has passed.
     let read = [(0, 1), (600, 1), (1_200, 3), (1_800, 3), (4_800, 3), (4_810, 3)];
     for (position, (second, newest)) in (1..).zip(read) {
         at.read(NOW.plus_seconds(second), newest);
@@ -285,7 +305,7 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     assert_eq!(signing_history.require_unbanned(key, 1, &participants), Ok(()));
     signing_history.ban(BannedParticipant { key, epoch: 1, participant: cheat }).unwrap();
     drop(signing_history);
-    // The process is killed before the server hears of the ban.
+    // A restart, as if the process was killed before the server learned of the ban.
     let signing_history = SigningHistory::open(&path).unwrap();
     let refused = signing_history.require_unbanned(key, 1, &participants).unwrap_err();
     assert_eq!(refused.code, ErrorCode::SignerQuarantined);
@@ -302,7 +322,8 @@ fn an_attempt_of_a_batch_counts_for_each_member() {
     record_signing(&open(&path), &batch(8, 7), 3);
     drop(open(&path).compact(NOW, 0).unwrap());
     let signing_history = open(&path);
-    // A server could end another transfer with the batch's id, after the log has lost the batch.
+    // After the log has lost the batch, a compromised server could finish another transfer with the
+    // batch's ID. That must not erase the members' history.
     signing_history.forget([batch(8, 7).transfer]);
     assert_eq!(refusal(&signing_history, &attempt(2, 1, 6, 10)), ErrorCode::SignerAttemptConflict);
     assert_eq!(refusal(&signing_history, &batch(9, 6)), ErrorCode::SignerAttemptConflict);

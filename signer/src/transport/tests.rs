@@ -1,4 +1,8 @@
-//! Tests the transport over real sockets.
+//! Tests the signer's TLS listener over real sockets: framing, key pinning and rotation, timeouts
+//! and connection limits.
+//!
+//! The Strongroom server dials the signer, so the tests' TLS *client* plays the Strongroom server,
+//! and [`Server`] is the signer's listener.
 
 use std::{
     collections::BTreeMap,
@@ -30,14 +34,17 @@ fn public(key: &TlsKey) -> TlsPublicKey {
 
 type Client = StreamOwned<ClientConnection, TcpStream>;
 
+/// A running listener, and what a client needs to connect to it.
 struct Setting {
     identity: Identity,
+    /// The Strongroom server's TLS key, which is initially the only pinned one.
     server_key: TlsKey,
     servers: PinnedServers,
     address: SocketAddr,
 }
 
 impl Setting {
+    /// Connects with the initially pinned key.
     fn client(&self) -> Client {
         self.client_as(&self.server_key)
     }
@@ -46,7 +53,7 @@ impl Setting {
         self.connect(self.config(key))
     }
 
-    /// A client that shows the public key of `victim`, and signs with another one.
+    /// A client that presents the public key of `victim`, but signs the handshake with another key.
     fn attacker_of(&self, victim: &TlsKey) -> Client {
         let mut config = self.config(victim);
         let shown = config.client_auth_cert_resolver.resolve(&[], &[SignatureScheme::ED25519]);
@@ -67,11 +74,12 @@ impl Setting {
     }
 }
 
+/// The default limits, with frame and idle timeouts of ten seconds.
 fn quick() -> Limits {
     Limits { frame: Duration::from_secs(10), idle: Duration::from_secs(10), ..Limits::default() }
 }
 
-/// Runs `body` while a server responds with `handler`, then stops the server.
+/// Runs `body` against a listener that serves requests with `handler`, then stops the listener.
 fn with_server(
     limits: Limits,
     handler: impl Fn(&[u8]) -> Vec<u8> + Sync,
@@ -91,7 +99,7 @@ fn with_server(
     let stopper = server.stopper();
     thread::scope(|scope| {
         scope.spawn(|| server.run(&handler));
-        // The server stops even if `body` panics. Otherwise the scope would never end.
+        // Stop the listener even if `body` panics, or the scope would never end.
         let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| body(&setting)));
         stopper.stop();
         if let Err(panic) = ended {
@@ -100,11 +108,14 @@ fn with_server(
     });
 }
 
+/// Sends one request frame without waiting for the response.
 fn ask(client: &mut Client, id: u64, body: &[u8]) -> std::io::Result<()> {
     client.write_all(&encode(id, body).unwrap())?;
     client.flush()
 }
 
+/// Reads one frame (a 4-byte length, an 8-byte request ID and the body), and returns its ID and
+/// body.
 fn read_response(client: &mut Client) -> std::io::Result<(u64, Vec<u8>)> {
     let mut header = [0; HEADER];
     client.read_exact(&mut header)?;
@@ -118,7 +129,7 @@ fn echo(body: &[u8]) -> Vec<u8> {
     body.to_vec()
 }
 
-/// Whether the client gets no response.
+/// Sends a request, and returns whether it failed to get a response.
 fn is_refused(mut client: Client) -> bool {
     ask(&mut client, 1, b"{}").and_then(|()| read_response(&mut client)).is_err()
 }
@@ -173,7 +184,7 @@ fn an_old_key_counts_until_the_new_one_connects() {
     with_server(quick(), echo, |setting| {
         let renewed = new_key();
         setting.servers.add(public(&renewed)).unwrap();
-        // To show the new public key without its private key doesn't shut the old one out.
+        // Presenting the new public key without its private key must not revoke the old key.
         assert!(is_refused(setting.attacker_of(&renewed)));
         assert!(!is_refused(setting.client()));
         assert!(!is_refused(setting.client_as(&renewed)));
@@ -206,7 +217,7 @@ fn tls_1_2_and_plain_text_are_refused() {
         let mut plain = TcpStream::connect(setting.address).unwrap();
         plain.write_all(&encode(1, b"{}").unwrap()).unwrap();
         let mut told = Vec::new();
-        // The server sends a TLS alert or resets the connection.
+        // The listener either sends a TLS alert or resets the connection.
         let _ = plain.read_to_end(&mut told);
         assert!(!told.windows(2).any(|window| window == b"{}"));
     });
@@ -230,7 +241,8 @@ fn a_body_over_the_limit_ends_the_connection() {
 fn incomplete_frames_and_silence_time_out() {
     let brief = Duration::from_millis(200);
     let long = Duration::from_hours(1);
-    // The server must close the connection. The client's own time limit would return `WouldBlock`.
+    // Requires the listener to close the connection. The client's own read timeout would give
+    // `WouldBlock` instead.
     let closed = |mut client: Client| {
         assert_eq!(read_response(&mut client).unwrap_err().kind(), ErrorKind::UnexpectedEof);
     };
@@ -239,7 +251,7 @@ fn incomplete_frames_and_silence_time_out() {
             let mut client = setting.client();
             client.write_all(&encode(1, b"{}").unwrap()[..length]).unwrap();
             closed(client);
-            // The same after a complete frame.
+            // Again, after a complete frame.
             let mut client = setting.client();
             ask(&mut client, 1, b"{}").unwrap();
             read_response(&mut client).unwrap();
@@ -267,6 +279,7 @@ fn connections_over_the_limit_are_refused() {
         assert!(is_refused(setting.client()));
         let [first, mut second] = open;
         drop(first);
+        // The listener frees the slot asynchronously. The other connection keeps working meanwhile.
         while is_refused(setting.client()) {
             ask(&mut second, 2, b"{}").unwrap();
             read_response(&mut second).unwrap();
@@ -283,6 +296,7 @@ fn a_panic_in_the_handler_ends_only_its_connection() {
     with_server(quick(), handler, |setting| {
         let mut good = setting.client();
         let mut bad = setting.client();
+        // More panics than there are workers, to show that a panic doesn't cost a worker.
         for _ in 0..=quick().workers {
             ask(&mut bad, 1, b"bad").unwrap();
             assert!(read_response(&mut bad).is_err());

@@ -1,4 +1,9 @@
-//! A log that enrolls real signers, and the requests that carry its entries and checkpoints to them.
+//! Builds an in-memory event log that enrolls real signers, and the requests that deliver its
+//! entries and checkpoints to them.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root. Signers act on an entry only after
+//! enough *witnesses* have cosigned a checkpoint that includes it. Connected signers are witnesses
+//! themselves; the *external* witnesses are simulated here.
 
 use std::{cell::RefCell, ops::Range};
 
@@ -40,9 +45,11 @@ pub fn enrollment(file: &identity::Enrollment) -> Enrollment {
     }
 }
 
-/// A log with a random ID that enrolls these signers at `now`, and permits withdrawals of LTC and ETH.
+/// Creates a log with a random ID whose genesis entry, dated `now`, enrolls these signers and
+/// permits withdrawals of LTC and ETH.
 ///
-/// It has enough external witnesses for any key, so a checkpoint needs no cosignature from a signer.
+/// The log has enough external witnesses for any key, so checkpoints need no cosignatures from
+/// signers.
 pub fn ledger_for(signers: Vec<Enrollment>, now: Timestamp) -> TestLedger {
     let destinations = [(Network::ETHEREUM_DEV, "known-0"), (Network::LITECOIN_REGTEST, "known-1")]
         .map(|(network, name)| allowlisted(network, allowlisted_address(network), name));
@@ -58,7 +65,8 @@ pub fn ledger_for(signers: Vec<Enrollment>, now: Timestamp) -> TestLedger {
     ledger
 }
 
-/// What a server does with its log to drive signers. External witnesses are identified by their index.
+/// The server's side of the signer protocol, on top of a [`TestLedger`]. External witnesses are
+/// identified by their index.
 pub trait LedgerExt {
     /// The position and leaf hash of the last entry.
     fn head(&self) -> Head;
@@ -81,11 +89,12 @@ pub trait LedgerExt {
     /// A checkpoint of the whole log without cosignatures.
     fn checkpoint(&self) -> Note;
 
-    /// A checkpoint of the whole log that these witnesses cosigned. Cosignatures are dated slightly ahead, so signers
-    /// accept them, but never as evidence that an entry is old.
+    /// A checkpoint of the whole log, cosigned by these witnesses. The cosignatures are dated 30
+    /// seconds ahead, so signers accept them, but never as evidence that an entry is old.
     fn witnessed(&self, witnesses: Range<usize>) -> Note;
 
-    /// Like [`Self::witnessed`], with all witnesses. It is cached, because every signer gets it in every round.
+    /// Like [`Self::witnessed`], with all witnesses. The result is cached, because every signer
+    /// receives it in every round.
     fn fully_witnessed(&self) -> String;
 
     /// A request with a checkpoint of the first `size` entries, which these witnesses cosigned at `time`.
@@ -97,7 +106,7 @@ pub trait LedgerExt {
     /// Like [`Self::cosign`], for the first `size` entries.
     fn cosign_prefix(&self, old: u64, size: u64) -> SignerRequest;
 
-    /// Proposes a new key.
+    /// Proposes a new key, without approving it.
     fn propose_key(
         &mut self,
         protocol: Protocol,
@@ -105,7 +114,8 @@ pub trait LedgerExt {
         participants: Vec<SignerId>,
     ) -> (KeyId, ProposalId);
 
-    /// Records as many approvals as the proposal needs. `ANN` doesn't vote, because she may be the initiator.
+    /// Records approvals until the proposal has its quorum. `ANN` doesn't vote, because she may be
+    /// the initiator.
     fn reach_quorum(&mut self, proposal: ProposalId);
 }
 

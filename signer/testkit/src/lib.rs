@@ -1,5 +1,8 @@
-//! Lets tests and benchmarks take the server's place in front of real signers, with a
-//! [`TestLedger`](strongroom_domain_testkit::TestLedger) as the log.
+//! Fixtures with which tests and benchmarks drive real signers in place of the server, using a
+//! [`TestLedger`](strongroom_domain_testkit::TestLedger) as the event log.
+//!
+//! [`ledger_for`] creates a log that enrolls the signers, [`LedgerExt`] builds the requests that
+//! deliver it to them, and [`TestWallet`] adds deposits and withdrawals for them to sign.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,10 @@
-//! A wallet whose key real signers hold, and valid deposits and withdrawals for it. They exist only in the log.
+//! A wallet whose key is held by real signers, with builders for valid deposits and withdrawals.
+//! These exist only in the event log; no chain is involved.
+//!
+//! A withdrawal is requested with an *intent*, approved by a quorum, and then given an *attempt*:
+//! the unsigned transaction that signers verify and sign. [`TestWallet::honest`] does all of that
+//! as an honest server would. The individual steps are public so that tests can tamper with any of
+//! them.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
@@ -15,42 +21,57 @@ use uuid::Uuid;
 
 use crate::LedgerExt as _;
 
-/// What a payment costs on networks with UTXOs, in base units like the next three.
+/// The fee of a withdrawal on UTXO networks, in base units.
 pub const FEE: u128 = 10_000;
+/// The max fee of a withdrawal on UTXO networks, in base units.
 pub const MAX_FEE: u128 = 100_000;
-/// What each deposit's UTXO is worth.
+/// The value of each deposit's UTXO, in base units.
 pub const COIN: u128 = 1_000_000;
-/// What a payment pays.
+/// The amount of a withdrawal on UTXO networks, in base units.
 pub const AMOUNT: u128 = 400_000;
-/// In wei.
+/// The gas price of withdrawals, in wei.
 pub const GAS_PRICE: u128 = 10_000_000_000;
+/// One ether, in wei.
 pub const ETHER: u128 = 1_000_000_000_000_000_000;
 
 /// The IDs and public key of a wallet with one account.
 #[derive(Clone)]
 pub struct TestWallet {
+    /// The wallet's network.
     pub network: Network,
+    /// The wallet's key.
     pub key: KeyId,
+    /// The wallet's ID.
     pub id: WalletId,
+    /// The client account that receives deposits and pays for withdrawals.
     pub account: AccountId,
+    /// The account's deposit address, at [`DEPOSIT`].
     pub deposit: Address,
+    /// The key's compressed secp256k1 public key.
     pub public_key: [u8; 33],
+    /// The key's public package, as recorded in the log.
     pub package: Bytes,
+    /// The signers that attempts are assigned to.
     pub signers: Vec<SignerId>,
 }
 
 /// A withdrawal, and the proposal that approves it.
 #[derive(Clone)]
 pub struct TransferRequest {
+    /// What the withdrawal pays, and to which address.
     pub intent: Intent,
+    /// The proposal that approvers vote on.
     pub proposal: ProposalId,
 }
 
+/// The path of the wallet's first change address.
 pub const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
+/// The path of the wallet's first deposit address.
 pub const DEPOSIT: AddressPath = AddressPath { branch: Branch::Deposit, index: 0 };
 
 impl TestWallet {
-    /// Creates an empty hot wallet with an account, for a key whose proof of possession is in the log.
+    /// Creates an empty hot wallet with one account. The log must already contain the key's proof
+    /// of possession.
     pub fn create(
         ledger: &mut TestLedger,
         key: KeyId,
@@ -93,7 +114,8 @@ impl TestWallet {
         wallet
     }
 
-    /// The public key of an address. On Ethereum and Tron the first address is the wallet's own.
+    /// The public key at this path. On Ethereum and Tron, the first address is the omnibus address,
+    /// which uses the underived key.
     pub fn key_of(&self, path: AddressPath) -> [u8; 33] {
         match self.network.funds() {
             FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry if path == DEPOSIT => {
@@ -120,15 +142,16 @@ impl TestWallet {
         let (utxo, seen, credited) = self.deposit_commands();
         ledger.run(seen);
         ledger.run(credited.clone());
-        // If the policy needs sanctions lists, the first command only records that the deposit's sender is to be
-        // checked. The second one credits it.
+        // If the policy requires sanctions screening, the first `CreditDeposit` only marks the
+        // deposit as pending screening, and a second one credits it.
         if !ledger.state.checked_deposits.is_empty() {
             ledger.run(credited);
         }
         utxo
     }
 
-    /// The UTXO of a new deposit, and the commands that record and credit it.
+    /// Returns the UTXO of a new deposit, and the commands that record and credit it, without
+    /// running them.
     pub fn deposit_commands(&self) -> (Utxo, Command, Command) {
         let txid = Uuid::now_v7().simple().to_string().repeat(2);
         let (place, amount) = match self.network.funds() {
@@ -174,7 +197,7 @@ impl TestWallet {
         withdrawal_intent(transfer, self.account, self.id, asset, to, amount, max_fee)
     }
 
-    /// A new withdrawal, and the command that requests it.
+    /// Returns a new withdrawal and the command that requests it, without running the command.
     pub fn request(&self, ledger: &TestLedger) -> (TransferRequest, Command) {
         let intent = self.intent();
         let proposal = ProposalId(Uuid::now_v7());
@@ -187,7 +210,7 @@ impl TestWallet {
         (TransferRequest { intent, proposal }, command)
     }
 
-    /// Requests a withdrawal.
+    /// Requests a withdrawal, without approving it.
     pub fn ask(&self, ledger: &mut TestLedger) -> TransferRequest {
         let (request, command) = self.request(ledger);
         ledger.run(command);
@@ -208,12 +231,13 @@ impl TestWallet {
         AttemptAuthorized { attempt: 1, unsigned, fee: Amount::new(fee), key, signers }
     }
 
-    /// The same with another number.
+    /// Like [`Self::attempt`], with another attempt number.
     pub fn numbered_attempt(&self, number: u32, unsigned: Bytes, fee: u128) -> AttemptAuthorized {
         AttemptAuthorized { attempt: number, ..self.attempt(unsigned, fee) }
     }
 
-    /// Writes an attempt for an approved payment. The log stays valid, whatever the transaction's bytes are.
+    /// Appends an attempt for an approved withdrawal. The log stays valid whatever the
+    /// transaction's bytes are, so tests can pass a malicious one.
     #[track_caller]
     pub fn authorize(
         &self,
@@ -226,7 +250,7 @@ impl TestWallet {
         ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     }
 
-    /// The honest transaction with one UTXO.
+    /// Builds the correct PSBT for `intent`, with one input and a change output.
     pub fn psbt(&self, intent: &Intent, utxo: &Utxo, fee: u128) -> Bytes {
         self.psbt_with(intent, utxo, fee, |path| self.key_of(path))
     }
@@ -250,14 +274,15 @@ impl TestWallet {
         built.unwrap().to_bytes()
     }
 
-    /// The honest payment from an account.
+    /// Builds the correct unsigned EVM transaction for `intent`.
     pub fn payment(&self, intent: &Intent, nonce: u64) -> Bytes {
         let chain = ethereum::Chain::for_network(self.network).unwrap();
         let gas = gas(GAS_PRICE);
         ethereum::build(chain, intent, nonce, gas).unwrap().to_bytes()
     }
 
-    /// Funds, requests, approves and authorizes an honest payment. Signers can sign it next.
+    /// Funds the wallet, then requests, approves and authorizes a valid withdrawal, leaving it
+    /// ready to sign.
     #[track_caller]
     pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
         let utxo = self.fund(ledger);
@@ -310,18 +335,18 @@ impl TestWallet {
     }
 }
 
-/// For a payment to an account without code.
+/// Gas parameters for a plain transfer to an account without code, at `price` wei per gas.
 pub const fn gas(price: u128) -> Gas {
     Gas { limit: MIN_GAS, max_fee_per_gas: price, max_priority_fee: price }
 }
 
-/// A random compressed secp256k1 point without a known private key.
+/// A random compressed secp256k1 public key, whose private key is discarded.
 pub fn point() -> [u8; 33] {
     let key = k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng);
     key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
 }
 
-/// An address that belongs to nobody in these tests.
+/// A random address that is neither ours nor allowlisted.
 pub fn strange_address(network: Network) -> Address {
     strongroom_chains::address_of(network, &point()).unwrap()
 }

@@ -1,5 +1,7 @@
-//! Tests a signer's secrets on disk and in memory with a real Vault, a real PKCS#11 token (SoftHSM),
-//! a TPM (swtpm) and the real program.
+//! Integration tests for how a signer protects its secrets on disk and in memory. They use a real
+//! Vault server, a PKCS#11 HSM (SoftHSM), a TPM (swtpm) and the `strongroom-signer` binary.
+//!
+//! Tests that need Vault are ignored by default; `make test-all` runs them.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,5 +1,8 @@
-//! Tests the program `strongroom-signer` as an operator runs it: what it waits for, and what it
-//! leaves on disk and in memory.
+//! Runs the `strongroom-signer` binary as an operator would, and tests its startup, signal handling
+//! and memory hardening.
+//!
+//! The signer's files are encrypted (*sealed*) with a passphrase, or with a key-encryption key
+//! (KEK) in Vault or an HSM. `reseal` re-encrypts them from one of these to another.
 
 use std::{
     fs::{self, File},
@@ -13,11 +16,12 @@ use std::{
 
 use super::{vault::TestVault, write_private};
 
+/// A distinctive value that the tests search for in output, memory and core dumps.
 const PASSPHRASE: &str = "canary-passphrase-5d1c7e20";
 const WITHIN: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(20);
 
-/// A signer's directory with its settings, secrets and data.
+/// A temporary directory with a signer's configuration, secrets and data, and a free port for it.
 struct Home {
     directory: tempfile::TempDir,
     port: u16,
@@ -39,7 +43,7 @@ impl Home {
         self.directory.path().join(name)
     }
 
-    /// Writes a settings file with this `[sealing]` table.
+    /// Writes the configuration file `name` with this `[sealing]` table, and returns its path.
     fn settings(&self, name: &str, sealing: &str) -> PathBuf {
         let text = format!(
             "listen = '127.0.0.1:{}'\ndata = '{}'\n{sealing}",
@@ -50,14 +54,14 @@ impl Home {
         self.path(name)
     }
 
-    /// Settings by which a passphrase encrypts the signer's files.
+    /// Writes a configuration that seals the signer's files with the passphrase.
     fn passphrase_settings(&self) -> PathBuf {
         let file = self.path("passphrase");
         let sealing = format!("[sealing]\npassphrase_file = '{}'\n", file.display());
         self.settings("passphrase.toml", &sealing)
     }
 
-    /// Settings by which a key in Vault encrypts them.
+    /// Writes a configuration that seals the signer's files with the Vault key `kek`.
     fn vault_settings(&self, vault: &TestVault) -> PathBuf {
         let sealing = format!("[sealing]\nvault_key = \"kek\"\n{}", vault.table());
         self.settings("vault.toml", &sealing)
@@ -69,13 +73,15 @@ impl Home {
         command
     }
 
-    /// Runs a command of the program, which must succeed.
+    /// Runs the binary with these arguments, and asserts that it succeeds.
     fn done(&self, words: &[&str]) -> Output {
         let output = self.command(words).output().unwrap();
         assert!(output.status.success(), "{words:?}: {}", told(&output));
         output
     }
 
+    /// Creates the signer's identity, and pins a dummy genesis hash and server key so that it can
+    /// start.
     fn init(&self, settings: &Path) {
         let settings = settings.to_str().unwrap();
         self.done(&["setup", "signer 1", "--config", settings]);
@@ -90,6 +96,7 @@ impl Home {
         Running(command.stderr(log).spawn().unwrap())
     }
 
+    /// Everything that the signer has logged so far.
     fn log(&self) -> String {
         fs::read_to_string(self.path("log")).unwrap_or_default()
     }
@@ -98,10 +105,11 @@ impl Home {
         TcpStream::connect(("127.0.0.1", self.port)).is_ok()
     }
 
+    /// Polls until `holds` returns true. On timeout, panics with the signer's log.
     fn until(&self, what: &str, holds: impl Fn() -> bool) {
         let started = Instant::now();
         while !holds() {
-            assert!(started.elapsed() < WITHIN, "{what} did not come: {}", self.log());
+            assert!(started.elapsed() < WITHIN, "timed out waiting for {what}: {}", self.log());
             thread::sleep(POLL);
         }
     }
@@ -119,6 +127,7 @@ impl Running {
         assert!(sent.is_ok_and(|status| status.success()));
     }
 
+    /// Waits for the process to exit.
     fn end(mut self) -> ExitStatus {
         let started = Instant::now();
         loop {
@@ -138,6 +147,7 @@ impl Drop for Running {
     }
 }
 
+/// The process's stdout followed by its stderr.
 fn told(output: &Output) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
@@ -152,12 +162,12 @@ fn a_signer_waits_for_its_vault_at_the_start() {
     home.init(&settings);
     vault.seal();
     let running = home.serve(&settings);
-    home.until("a word about the wait", || home.log().contains("waiting for the key"));
+    home.until("the log message", || home.log().contains("waiting for the key"));
     assert!(home.log().contains("can't be used now"), "{}", home.log());
     assert!(!home.listens());
     vault.unseal();
     home.until("listening", || home.listens());
-    // It keeps running without its Vault.
+    // Once started, the signer keeps running without Vault.
     vault.seal();
     assert!(home.listens());
     running.signal("TERM");
@@ -226,7 +236,8 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     assert!(!refused.status.success());
 }
 
-/// The host that runs this test has one.
+/// The air-gapped commands must detect a network before they prompt for any secret. This relies on
+/// the test host having a network.
 #[test]
 fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
     let home = Home::new();
@@ -257,6 +268,7 @@ fn a_reseal_can_be_killed_at_any_time() {
     let old = old.to_str().unwrap();
     let new = new.to_str().unwrap();
     let words = ["reseal", "--config", old, "--to", new];
+    // Kill successive runs at different stages. The next full run must still complete.
     for wait in [0, 60, 150, 250, 350, 450] {
         let mut child =
             home.command(&words).stderr(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
@@ -265,7 +277,7 @@ fn a_reseal_can_be_killed_at_any_time() {
         child.wait().unwrap();
     }
     assert!(told(&home.done(&words)).contains("encrypted 2 files"));
-    assert!(told(&home.done(&words)).contains("encrypted 2 files"), "done again, nothing changes");
+    assert!(told(&home.done(&words)).contains("encrypted 2 files"), "reseal must be idempotent");
     let running = home.serve(Path::new(new));
     home.until("listening", || home.listens());
 
@@ -278,6 +290,7 @@ fn a_reseal_can_be_killed_at_any_time() {
     home.until("listening", || home.listens());
 }
 
+/// Neither `SIGHUP` nor failing writes to stdout and stderr may stop the signer.
 #[test]
 fn a_signer_outlives_its_terminal_and_a_full_disk() {
     let home = Home::new();
@@ -292,7 +305,7 @@ fn a_signer_outlives_its_terminal_and_a_full_disk() {
     assert!(running.end().success());
 }
 
-/// A field of /proc/PID/status, without its unit.
+/// Reads a numeric field of `/proc/PID/status`, without its unit.
 fn status(id: u32, field: &str) -> u64 {
     let text = fs::read_to_string(format!("/proc/{id}/status")).unwrap();
     let line = text.lines().find(|line| line.starts_with(field)).unwrap();
@@ -311,7 +324,8 @@ fn memory_is_locked_and_core_dumps_are_off() {
     assert!(status(running.id(), "VmLck:") > 0);
     let log = home.log();
     assert!(log.contains("core dumps: off; debuggers: shut out; memory: "), "{log}");
-    // All memory is locked if the system allows it, and the log says how much is.
+    // All memory is locked if the resource limit allows it, and the log must report which case
+    // applies.
     let locked = limits.lines().find(|line| line.starts_with("Max locked memory")).unwrap();
     assert_eq!(locked.contains("unlimited"), log.contains("memory: locked"), "{locked}\n{log}");
 }
@@ -321,7 +335,8 @@ fn with_a_memory_lock_limit_only_secrets_are_locked() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
     let settings = home.passphrase_settings();
-    // Runs as another user, because root can lift the limit.
+    // If the test runs as root, start the signer as an unprivileged user, because root can raise
+    // the limit.
     let mut command = Command::new("sh");
     let program = env!("CARGO_BIN_EXE_strongroom-signer");
     let script = "ulimit -S -l 256 && ulimit -H -l 256 && exec \"$@\"";
@@ -351,26 +366,28 @@ fn with_a_memory_lock_limit_only_secrets_are_locked() {
     assert!(!look.status().unwrap().success(), "a process of the same user reads its memory");
 }
 
+/// The UID and GID of the unprivileged user `nobody`.
 const NOBODY: &str = "65534";
 
 fn is_root() -> bool {
     status(std::process::id(), "Uid:") == 0
 }
 
-/// Gives the directory to the user `nobody`.
+/// Recursively changes the directory's owner to the user `nobody`.
 fn give_away(directory: &Path) {
     let owner = format!("{NOBODY}:{NOBODY}");
     let done = Command::new("chown").args(["-R", &owner]).arg(directory).status();
     assert!(done.is_ok_and(|status| status.success()));
 }
 
-/// Starts a program with core dumps allowed and stops it with SIGQUIT. Returns whether it dumped
-/// core.
+/// Starts a command with core dumps enabled, and sends it `SIGQUIT` once `ready` returns. Returns
+/// whether it dumped core.
 fn dumps(mut command: Command, directory: &Path, ready: impl Fn()) -> bool {
     let program = command.get_program().to_owned();
     let words: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
     command = Command::new("sh");
-    // A job that a script starts in the background ignores SIGQUIT, and so do its children.
+    // Background jobs of a script ignore `SIGQUIT`, and their children inherit that, so restore the
+    // default action.
     let allow_core = "ulimit -c unlimited; exec env --default-signal=QUIT \"$@\"";
     command.args(["-c", allow_core, "sh"]).arg(program).args(words);
     let quiet = command.current_dir(directory).stdin(Stdio::null()).stdout(Stdio::null());
@@ -393,7 +410,7 @@ fn an_aborted_signer_leaves_no_core_dump() {
     signer.arg(settings);
     let ours = dumps(signer, directory.path(), || home.until("listening", || home.listens()));
     assert!(!ours, "a core was dumped");
-    // Shows whether this host dumps cores at all.
+    // The control: on a host that never dumps core, this test proves nothing.
     println!("an ordinary program leaves a core here: {others}");
     for entry in fs::read_dir(directory.path()).unwrap() {
         let bytes = fs::read(entry.unwrap().path()).unwrap();
@@ -401,7 +418,7 @@ fn an_aborted_signer_leaves_no_core_dump() {
     }
 }
 
-/// All writable memory of a process: heap, stacks and data. Only root can read it.
+/// Reads all writable memory of a process: heap, stacks and data. Requires root.
 fn memory(id: u32) -> Vec<u8> {
     use std::os::unix::fs::FileExt;
     let maps = fs::read_to_string(format!("/proc/{id}/maps")).unwrap();
@@ -422,7 +439,7 @@ fn memory(id: u32) -> Vec<u8> {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     if !is_root() {
-        // Only root can read a process's memory, so this checks that others can't.
+        // Scanning the signer's memory requires root. Without it, check only that access is denied.
         let home = Home::new();
         home.init(&home.passphrase_settings());
         let running = home.serve(&home.passphrase_settings());
@@ -438,7 +455,7 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     let running = home.serve(&home.passphrase_settings());
     home.until("listening", || home.listens());
     let contents = memory(running.id());
-    assert!(has(&contents, "passphrase.toml"), "the memory that was read is the signer's");
+    assert!(has(&contents, "passphrase.toml"), "the scan must find the signer's data");
     assert!(!has(&contents, PASSPHRASE), "the passphrase is still in memory");
     drop(running);
 
@@ -450,6 +467,6 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     home.until("listening", || home.listens());
     let token = fs::read_to_string(vault.token_file()).unwrap();
     let contents = memory(running.id());
-    assert!(has(&contents, "vault.toml"), "the memory that was read is the signer's");
+    assert!(has(&contents, "vault.toml"), "the scan must find the signer's data");
     assert!(!has(&contents, token.trim()), "Vault's token is still in memory");
 }

@@ -1,5 +1,9 @@
-//! Tests which keys of a token or a Vault open a signer's files, and that the files can be
-//! re-encrypted from one to another.
+//! Tests the encryption at rest (*sealing*) of key shares under a key-encryption key (KEK) in Vault
+//! or an HSM: outages, wrong keys, tampering, and re-encryption (*resealing*) from one key source
+//! to another.
+//!
+//! "Token" in this file means a PKCS#11 token, provided by SoftHSM. Vault's own `seal` and `unseal`
+//! are unrelated to sealing files: a sealed Vault is simply unavailable.
 
 use std::{
     env, fs,
@@ -14,11 +18,12 @@ use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret}
 
 use super::{vault::TestVault, write_private};
 
+/// The authenticated context that binds a share to its protocol, key, signer and epoch.
 const CONTEXT: &str = "strongroom/frost-share/v1 key:1 signer:1 epoch:1";
-/// Tells the child process of [`with_hsm`] where its token is.
+/// The environment variable that passes the token's directory to the child process of [`with_hsm`].
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";
 
-/// Encrypts a signer's files with this key in Vault.
+/// The key source for the Vault key named `key`.
 fn under(vault: &TestVault, key: &str) -> KeySource {
     KeySource::External(Arc::new(VaultKek::new(Arc::new(vault.client()), key.to_owned())))
 }
@@ -27,7 +32,8 @@ fn is_unavailable<T>(result: &Result<T, SealError>) -> bool {
     matches!(result, Err(error) if error.is_unavailable())
 }
 
-/// Stores an encrypted share in `home`.
+/// Initializes sealing in `home`, and stores an encrypted share there. Returns the sealer and the
+/// share's path.
 fn sealed(home: &Path, source: &KeySource) -> (Sealer, PathBuf) {
     let sealer = Sealer::create_under(home, source).unwrap();
     let path = home.join("share-1-1.sealed");
@@ -35,6 +41,7 @@ fn sealed(home: &Path, source: &KeySource) -> (Sealer, PathBuf) {
     (sealer, path)
 }
 
+/// Whether the file decrypts to the share that [`sealed`] stored.
 fn opens(sealer: &Sealer, path: &Path) -> bool {
     sealer.open_file(path, CONTEXT).is_ok_and(|share| share == Secret::new(b"the share".to_vec()))
 }
@@ -61,7 +68,7 @@ fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
     assert!(is_unavailable(&Sealer::open_under(home.path(), &under(&vault, "kek")).map(drop)));
     vault.run();
     vault.unseal();
-    assert!(opens(&sealer, &path), "the sealer of before, without a restart");
+    assert!(opens(&sealer, &path), "the same sealer must work without a restart");
     assert!(opens(&Sealer::open_under(home.path(), &under(&vault, "kek")).unwrap(), &path));
 }
 
@@ -108,7 +115,7 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
         let refused = sealer.open_file(&path, context);
         assert!(matches!(refused, Err(SealError::Refused { .. })), "{context}");
     }
-    // The same key of Vault, but another signer's directory.
+    // The same Vault key, but another signer's directory.
     let (neighbor, _) = sealed(other.path(), &under(&vault, "kek"));
     assert!(matches!(neighbor.open_file(&path, CONTEXT), Err(SealError::Foreign { .. })));
 }
@@ -119,7 +126,7 @@ fn a_share_with_any_changed_bit_is_refused() {
     let home = tempfile::tempdir().unwrap();
     let vault = TestVault::start();
     vault.make_kek("kek");
-    // Uses the socket, because two thousand TLS handshakes take long.
+    // Use the Unix socket, because some two thousand TLS handshakes would be slow.
     let client = strongroom_vault::VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,
@@ -138,8 +145,10 @@ fn a_share_with_any_changed_bit_is_refused() {
     }
 }
 
-/// Runs `body` in a child process with a new token, because the library's state belongs to the
-/// process.
+/// Runs `body` in a child process with a fresh SoftHSM token, because the PKCS#11 library's state
+/// is process-global.
+///
+/// The child re-runs the test called `name`, which must be the calling test.
 fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
     if let Some(home) = env::var_os(HOME) {
         body(Path::new(&home));
@@ -169,7 +178,7 @@ fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
     assert!(told.contains("1 passed"), "no test is called {name}");
 }
 
-/// Opens this process's token like the program does.
+/// Opens this process's token the way the signer binary does.
 fn stores(home: &Path) -> KeyStores {
     let module = env::var_os("STRONGROOM_SOFTHSM_MODULE");
     let module = module.unwrap_or_else(|| "/usr/lib/softhsm/libsofthsm2.so".into());
@@ -191,8 +200,8 @@ fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
         let data = tempfile::tempdir().unwrap();
         let stores = stores(home);
         let source = |label: &str| stores.source(&Sealing::Hsm(label.to_owned())).unwrap();
-        // The signer never creates a wrapping key by itself, because a new key can't open old
-        // shares.
+        // The signer never creates a wrapping key implicitly, because a new key couldn't decrypt
+        // existing shares.
         assert!(is_unavailable(&Sealer::create_under(data.path(), &source("shares")).map(drop)));
         assert!(!data.path().join("seal").exists());
         stores.hsm.as_ref().unwrap().create_wrapping_key("shares").unwrap();
@@ -202,12 +211,13 @@ fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
         let wrong = Sealer::open_under(data.path(), &source("others")).err().unwrap();
         assert!(matches!(wrong, SealError::OtherKey { .. }), "{wrong}");
 
+        // Moving the token's files away simulates unplugging the HSM.
         let tokens = home.join("tokens");
         let away = home.join("away");
         fs::rename(&tokens, &away).unwrap();
         assert!(is_unavailable(&sealer.open_file(&path, CONTEXT)));
         fs::rename(&away, &tokens).unwrap();
-        assert!(opens(&sealer, &path), "the sealer of before, without a restart");
+        assert!(opens(&sealer, &path), "the same sealer must work without a restart");
 
         let bytes = fs::read(&path).unwrap();
         for bit in 0..bytes.len() * 8 {
@@ -240,7 +250,8 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
             assert!(matches!(old, SealError::OtherKey { .. }), "{old}");
         }
 
-        // The new key becomes unavailable during the change.
+        // The new key becomes unavailable partway through. The old key must still open the share,
+        // and a second run must complete.
         let mut reseal = Reseal::begin(data.path(), &passphrase(), &under(&vault, "kek")).unwrap();
         reseal.step().unwrap().unwrap();
         vault.kill();

@@ -1,5 +1,9 @@
-//! Tests the package's `strongroom-signer-tpm` with the real `systemd-creds` and a TPM in software
-//! (swtpm). No systemd runs here, so the tests decrypt the passphrase as it would for the service.
+//! Tests the packaged script `strongroom-signer-tpm`, which replaces the signer's passphrase file
+//! with a systemd credential bound to the host's TPM and Secure Boot state (PCR 7). The operator
+//! must type the passphrase from a paper backup, to prove that one exists.
+//!
+//! The tests use the real `systemd-creds` and a software TPM (swtpm). systemd isn't running, so
+//! they decrypt the credential themselves, as it would for the service.
 
 use std::{
     fs::{self, File},
@@ -22,8 +26,9 @@ const PASSPHRASE_FILE: &str = "etc/strongroom/signer.passphrase";
 const CREDENTIAL_FILE: &str = "etc/strongroom/signer.passphrase.cred";
 const MISSING: &str = "a program is missing: run `scripts/install tpm`";
 
-/// `systemd-creds` leaves things in the TPM's small memory. Linux would remove them, but our TPM is a
-/// socket. So bash gets a function of the same name, which removes them first.
+/// An exported bash function that wraps `systemd-creds` and first flushes the objects and sessions
+/// that earlier runs left in the TPM's limited memory. The kernel normally does that, but swtpm is
+/// accessed through a plain socket.
 const TIDY_SYSTEMD_CREDS: &str =
     r#"() { tpm2_flushcontext -t; tpm2_flushcontext -l; command systemd-creds "$@"; }"#;
 
@@ -35,8 +40,8 @@ struct Tpm {
 }
 
 impl Tpm {
-    /// Starts the TPM whose secrets are in the directory `chip`, and measures Secure Boot's keys as
-    /// firmware does.
+    /// Starts a TPM whose persistent state is in the directory `chip`, and extends PCR 7 as
+    /// firmware does. Different values of `secure_boot_keys` simulate different boot chains.
     fn boot(chip: &Path, secure_boot_keys: u8) -> Self {
         let sockets = tempfile::tempdir().unwrap();
         let socket = sockets.path().join("tpm");
@@ -59,6 +64,7 @@ impl Tpm {
         tpm
     }
 
+    /// Prepares a command that uses this TPM.
     fn command(&self, program: &str) -> Command {
         let device = format!("swtpm:path={}", self.socket.display());
         let mut command = Command::new(program);
@@ -67,7 +73,7 @@ impl Tpm {
         command
     }
 
-    /// Runs the script for the host whose files are in `root`, and types the passphrase.
+    /// Runs the script with `root` as the host's root directory and `passphrase` on stdin.
     fn protect(&self, root: &Path, passphrase: &str) -> Output {
         let keyboard = tempfile::NamedTempFile::new().unwrap();
         write_private(keyboard.path(), passphrase);
@@ -76,6 +82,7 @@ impl Tpm {
         script.output().unwrap()
     }
 
+    /// Decrypts the credential, or returns `None` if that fails.
     fn decrypt(&self, root: &Path) -> Option<String> {
         let mut command = self.command("bash");
         command.args(["-c", r#"systemd-creds decrypt --name=passphrase "$0" -"#]);
@@ -86,7 +93,8 @@ impl Tpm {
 
 impl Drop for Tpm {
     fn drop(&mut self) {
-        // After three power cuts swtpm would refuse everything, and refusals would prove nothing.
+        // Shut down cleanly. After three unclean shutdowns swtpm would refuse everything, and the
+        // negative tests would pass for the wrong reason.
         let _ = self.command("tpm2_shutdown").arg("--clear").output();
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -97,7 +105,7 @@ fn succeed(output: Output) {
     assert!(output.status.success(), "{}", String::from_utf8(output.stderr).unwrap());
 }
 
-/// Runs `strongroom-signer setup` below `root`, and returns the passphrase that it chose.
+/// Runs `strongroom-signer setup` under `root`, and returns the passphrase that it generated.
 fn set_up_signer(root: &Path) -> String {
     let mut setup = Command::new(env!("CARGO_BIN_EXE_strongroom-signer"));
     setup.args(["setup", "zurich", "--config"]).arg(root.join("etc/strongroom/signer.toml"));
@@ -127,7 +135,7 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
 
     assert_eq!(Tpm::boot(chip.path(), 2).decrypt(root), None, "another boot chain");
 
-    // The paper from the safe helps after a firmware update.
+    // After a firmware update, the operator binds the passphrase again from the paper backup.
     let updated = Tpm::boot(chip.path(), 2);
     succeed(updated.protect(root, &passphrase));
     assert_eq!(updated.decrypt(root), Some(passphrase));
@@ -141,6 +149,7 @@ fn the_passphrase_stays_if_the_paper_or_the_tpm_fails() {
     let passphrase = set_up_signer(root);
     let tpm = Tpm::boot(chip.path(), 1);
     assert!(!tpm.protect(root, "a slip of the pen").status.success());
+    // Make the TPM unreachable.
     fs::remove_file(&tpm.socket).unwrap();
     assert!(!tpm.protect(root, &passphrase).status.success());
     assert_eq!(fs::read_to_string(root.join(PASSPHRASE_FILE)).unwrap(), passphrase);

@@ -1,5 +1,6 @@
-//! Tests the client of Vault's engine `transit`, which encrypts and signs with keys that never
-//! leave it. A key that Vault could reveal or delete must be refused.
+//! Tests the client for Vault's `transit` engine against a real server. The engine encrypts and
+//! signs with keys that never leave Vault, so the client must refuse any key that could be exported
+//! or deleted.
 
 use std::{fs, path::PathBuf, time::Duration};
 
@@ -10,8 +11,8 @@ use strongroom_vault::{Vault, VaultConfig, VaultError};
 
 use super::{vault::TestVault, write_private};
 
-/// The Vault or OpenBao at `STRONGROOM_VAULT_URL`, which must have an aes256-gcm96 key called
-/// `strongroom-test`. Starts a Vault if the variable is not set.
+/// Connects to the Vault or OpenBao at `STRONGROOM_VAULT_URL`, which must have an `aes256-gcm96`
+/// key named `strongroom-test`. If the variable is unset, starts a local Vault and returns it too.
 fn some_vault() -> (Option<TestVault>, Vault) {
     let Ok(url) = std::env::var("STRONGROOM_VAULT_URL") else {
         let vault = TestVault::start();
@@ -31,7 +32,8 @@ fn some_vault() -> (Option<TestVault>, Vault) {
     (None, Vault::new(settings).unwrap())
 }
 
-/// The policy that docs/operate/compliance.md gives the compliance server.
+/// The Vault policy that `docs/operate/compliance.md` gives the compliance server. Unlike a
+/// signer's, it allows deleting keys.
 const DISPOSABLE: &str = r#"
 path "transit/keys/private-*" { capabilities = ["read", "create", "update", "delete"] }
 path "transit/encrypt/private-*" { capabilities = ["update"] }
@@ -67,7 +69,7 @@ fn an_ed25519_key_is_created_once_and_signs() {
     let (running, vault) = some_vault();
     let name = format!("strongroom-{}", uuid::Uuid::now_v7());
     let public = vault.make_ed25519(&name).unwrap();
-    assert_eq!(vault.make_ed25519(&name).unwrap(), public, "asked again after a lost response");
+    assert_eq!(vault.make_ed25519(&name).unwrap(), public, "creation must be idempotent");
     let signature = vault.sign_ed25519(&name, &public, b"a message").unwrap();
     let verifier = VerifyingKey::from_bytes(&public).unwrap();
     let signature = Signature::from_bytes(&signature);
@@ -78,7 +80,8 @@ fn an_ed25519_key_is_created_once_and_signs() {
     assert!(matches!(wrong, Err(VaultError::WrongSignature { .. })));
 
     if let Some(running) = running {
-        // After a rotation the log still has the first version's key.
+        // The log still holds the public key of version 1, so the client must keep using it after a
+        // rotation in Vault.
         running.must("POST", &format!("transit/keys/{name}/rotate"), &json!({}));
         assert_eq!(vault.ed25519(&name).unwrap(), public);
         assert!(vault.sign_ed25519(&name, &public, b"another").is_ok());
@@ -126,6 +129,7 @@ fn a_destroyed_key_opens_nothing() {
     let vault = TestVault::start();
     vault.must("PUT", "sys/policies/acl/strongroom-signer", &json!({ "policy": DISPOSABLE }));
     let client = vault.client();
+    // Creating and destroying are each repeated, as after a lost response, and must be idempotent.
     for name in ["private-1", "private-2", "private-2"] {
         client.make_wrapping_key(name).unwrap();
     }
@@ -135,6 +139,7 @@ fn a_destroyed_key_opens_nothing() {
     }
     let gone = client.decrypt("private-1", b"purpose", &wrapped);
     assert!(matches!(gone, Err(VaultError::Missing { .. })), "{:?}", gone.err());
+    // A new key with the same name doesn't bring the data back.
     client.make_wrapping_key("private-1").unwrap();
     assert!(client.decrypt("private-1", b"purpose", &wrapped).is_err());
     client.check_wrapping_key("private-2").unwrap();
@@ -185,13 +190,13 @@ fn a_server_with_another_certificate_gets_no_token() {
     let vault = TestVault::start();
     vault.make_kek("kek");
     let stranger = TestVault::start();
-    // The right address, with a certificate of another authority.
+    // The right address, but the client trusts a different CA.
     let settings = VaultConfig { ca_certificate: Some(stranger.authority()), ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
     let Err(VaultError::Unavailable { what, .. }) = refused else { panic!("{:?}", refused.err()) };
     assert!(what.contains("certificate"), "{what}");
 
-    // The right authority, but its certificate is for another address.
+    // The right CA, but the certificate was issued for another address.
     let other = vault.address().replace("127.0.0.1", "127.0.0.2").parse().unwrap();
     let settings = VaultConfig { address: other, ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
@@ -216,7 +221,7 @@ fn the_token_file_is_read_for_each_request() {
     }
     fs::write(vault.token_file(), &good).unwrap();
     client.encrypt("kek", b"p", &data_key()).unwrap();
-    // The policy allows a signer to use its keys, but not to read or change anything else.
+    // The policy lets a signer use its transit keys, and nothing outside that mount.
     let settings = VaultConfig { mount: "sys".to_owned(), ..vault.settings() };
     let elsewhere = Vault::new(settings).unwrap().check_wrapping_key("kek");
     assert!(elsewhere.is_err());

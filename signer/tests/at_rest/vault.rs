@@ -1,5 +1,8 @@
-//! Starts the real Vault server of scripts/vault for tests, with storage, unsealing, policies and
-//! TLS.
+//! [`TestVault`], a fixture that runs the real Vault server built from `scripts/vault`, with
+//! persistent storage, unsealing, policies and TLS.
+//!
+//! The code under test connects with a restricted signer token. The fixture administers the server
+//! over a Unix socket with the root token.
 
 use std::{
     fs,
@@ -26,12 +29,13 @@ pub(crate) struct TestVault {
     port: u16,
     process: Option<Child>,
     unseal_key: String,
+    /// The root token.
     root: String,
 }
 
 impl TestVault {
-    /// Starts an initialized and unsealed Vault with the transit engine and the policy of
-    /// docs/operate/at-rest.md.
+    /// Starts an initialized and unsealed Vault with the transit engine and the signer policy from
+    /// `docs/operate/at-rest.md`.
     pub(crate) fn start() -> Self {
         let home = tempfile::tempdir().unwrap();
         certify(home.path());
@@ -53,10 +57,12 @@ impl TestVault {
         vault
     }
 
+    /// The file with the signer's restricted token.
     pub(crate) fn token_file(&self) -> PathBuf {
         self.home.path().join("token")
     }
 
+    /// The certificate of the CA that issued the server's certificate.
     pub(crate) fn authority(&self) -> PathBuf {
         self.home.path().join("ca.pem")
     }
@@ -79,6 +85,7 @@ impl TestVault {
         )
     }
 
+    /// The client configuration for HTTPS with the signer's token.
     pub(crate) fn settings(&self) -> VaultConfig {
         VaultConfig {
             address: self.address().parse().unwrap(),
@@ -94,15 +101,17 @@ impl TestVault {
         Vault::new(self.settings()).unwrap()
     }
 
-    /// Creates a wrapping key, like an operator does.
+    /// Creates a key-encryption key (KEK), as an operator would.
     pub(crate) fn make_kek(&self, name: &str) {
         self.must("POST", &format!("transit/keys/{name}"), &json!({ "type": "aes256-gcm96" }));
     }
 
+    /// Starts the server process and waits until it responds. Vault always starts sealed.
     pub(crate) fn run(&mut self) {
         let _ = fs::remove_file(self.socket());
         let home = self.home.path();
         let log = fs::File::options().create(true).append(true).open(home.join("log")).unwrap();
+        // `--pdeathsig` keeps the server from outliving a test that is killed.
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "--"]).arg(program());
         command.arg("-data").arg(home.join("storage")).arg("-socket").arg(self.socket());
@@ -119,13 +128,14 @@ impl TestVault {
         }
     }
 
+    /// Kills the server. Its storage remains, so [`Self::run`] can restart it.
     pub(crate) fn kill(&mut self) {
         let mut process = self.process.take().unwrap();
         process.kill().unwrap();
         process.wait().unwrap();
     }
 
-    /// `STOP` makes the server hang, `CONT` makes it continue.
+    /// Sends a signal to the server: `STOP` makes it hang, and `CONT` resumes it.
     pub(crate) fn signal(&self, signal: &str) {
         let id = self.process.as_ref().unwrap().id().to_string();
         let sent =
@@ -137,6 +147,7 @@ impl TestVault {
         }
     }
 
+    /// Seals Vault, which leaves it running but unable to use any key.
     pub(crate) fn seal(&self) {
         self.must("PUT", "sys/seal", &json!({}));
     }
@@ -145,15 +156,15 @@ impl TestVault {
         self.must("PUT", "sys/unseal", &json!({ "key": self.unseal_key }));
     }
 
-    /// Sends a request as root, and panics unless it succeeds.
+    /// Sends a request with the root token, and panics unless it succeeds.
     pub(crate) fn must(&self, method: &str, path: &str, body: &Value) -> Value {
         let (status, response) = self.ask(method, path, body).expect("a Vault that runs");
         assert!((200..300).contains(&status), "{method} {path}: {status} {response}");
         response
     }
 
-    /// Sends an HTTP/1.0 request over the socket, which needs no library. `None` if the server does
-    /// not respond.
+    /// Sends a request with the root token, and returns its status and body, or `None` if the
+    /// server doesn't respond. Plain HTTP/1.0 over the Unix socket needs no client library.
     fn ask(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
         let mut stream = UnixStream::connect(self.socket()).ok()?;
         let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -181,7 +192,7 @@ impl Drop for TestVault {
     }
 }
 
-/// The policy that docs/operate/at-rest.md gives a signer.
+/// The Vault policy that `docs/operate/at-rest.md` gives a signer.
 const POLICY: &str = r#"
 path "transit/keys/+" { capabilities = ["read", "create", "update"] }
 path "transit/encrypt/+" { capabilities = ["update"] }
@@ -189,6 +200,7 @@ path "transit/decrypt/+" { capabilities = ["update"] }
 path "transit/sign/+" { capabilities = ["update"] }
 "#;
 
+/// The path of the Vault binary, which `STRONGROOM_VAULTCORE` overrides.
 fn program() -> PathBuf {
     let named = std::env::var_os("STRONGROOM_VAULTCORE").map(PathBuf::from);
     let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.tools/bin/vaultcore");
@@ -197,7 +209,7 @@ fn program() -> PathBuf {
     program
 }
 
-/// Creates an authority, and a certificate for 127.0.0.1 that it signed.
+/// Creates a CA, and a server certificate for 127.0.0.1 signed by it.
 fn certify(home: &Path) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -210,7 +222,8 @@ fn certify(home: &Path) {
     write_private(&home.join("server.key"), &key.serialize_pem());
 }
 
-/// Whether the kernel has stopped every thread. In `proc_pid_stat(5)` the state follows the name.
+/// Whether the kernel has stopped every thread of the process. In `proc_pid_stat(5)`, the state
+/// field follows the parenthesized name.
 fn is_stopped(process: &str) -> bool {
     let threads = fs::read_dir(format!("/proc/{process}/task")).unwrap();
     threads.flatten().all(|thread| {

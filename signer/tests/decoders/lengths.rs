@@ -1,27 +1,34 @@
-//! Tests that a message with a made-up length makes no decoder allocate memory for all of it.
-//! Measures in a child process, where nothing else allocates.
+//! Tests that a forged length prefix can't make a decoder allocate that much memory, which would be
+//! a denial of service.
+//!
+//! The test splices huge lengths into each fuzz seed and watches the peak virtual memory. It runs
+//! in a child process, where no other test allocates.
 
 use std::process::Command;
 
 use crate::{decoders, seeds::seeds_of};
 
+/// The environment variable that marks the child process.
 const CHILD: &str = "STRONGROOM_LENGTHS";
-/// The most that a decoder may allocate, in KiB. The made-up lengths below are all far more than
-/// this.
+/// The most that a decoder may allocate, in KiB. All the forged lengths are far larger.
 const MAX_KIB: u64 = 64 * 1024;
 
-/// Number of bytes at a seed's start at which every position is tried, because lengths are there.
+/// The number of leading bytes of a seed in which every offset is tried, because that is where
+/// length prefixes usually are.
 const NEAR: usize = 40;
 
-/// Number of bytes that stay after a made-up length. A decoder allocates memory before it reads them.
+/// The number of bytes kept from a forged length onward. The rest doesn't matter, because a decoder
+/// allocates before it reads them.
 const REST: usize = 4 * 1024;
 
+/// This process's peak virtual memory, which includes allocations that were never touched.
 fn peak_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmPeak:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
+/// The body of the test, which runs in the child process.
 fn measure() {
     let lengths: [&[u8]; 4] = [
         &[0xff; 4],
@@ -31,18 +38,18 @@ fn measure() {
         &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f],
     ];
     for (name, read) in decoders::ALL {
-        // The decoders `frost` and `dkls` already read these messages.
+        // The `frost` and `dkls` decoders already cover these messages.
         if *name == "round" {
             continue;
         }
         let seeds = seeds_of(name);
         for (_, seed) in &seeds {
-            // The first call creates cached fixtures, which must not count.
+            // Warm up: the first call creates cached fixtures, which must not be measured.
             read(seed);
         }
         let before = peak_kib();
         for (_, seed) in &seeds {
-            // Every position near the start, and some of the rest.
+            // Every offset near the start, and a sample of the rest.
             let near = 0..seed.len().min(NEAR);
             let far = (NEAR..seed.len()).step_by(seed.len() / 6 + 1);
             for place in near.chain(far) {

@@ -1,6 +1,8 @@
-//! Tests that no decoder panics, on random bytes and on seeds with changes. A seed is an example of
-//! a message or file, mostly a real one. Uses the decoders of `signer/fuzz`, which runs them for
-//! longer.
+//! Property tests that none of the signer's decoders panics on random bytes or mutated seeds. A
+//! *seed* is a sample message or file, usually a real one.
+//!
+//! The decoders are the fuzz harnesses of `signer/fuzz`, which runs them for longer. Each takes
+//! bytes and returns whether it accepted them.
 
 #![allow(
     unreachable_pub,
@@ -21,12 +23,12 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use seeds::{is_valid, seeds_of};
 use strongroom_domain_testkit::repetitions;
-// `decoders` includes a file of this crate by its path, and that file expects `threshold` at the
-// root.
+// `decoders` includes one of the signer's source files by path, and that file refers to
+// `crate::threshold`.
 use strongroom_signer::threshold;
 
-/// Changes to a message, applied one after the other: the place, the kind of change in [`changed`], and the
-/// bytes for it.
+/// Generates a sequence of mutations for [`mutate`]. Each has an offset, an operation and its
+/// bytes.
 fn changes() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, Vec<u8>)>> {
     let bytes = prop_oneof![
         prop::collection::vec(any::<u8>(), 1..5),
@@ -37,6 +39,8 @@ fn changes() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, Vec<u8>)>> {
     prop::collection::vec((any::<prop::sample::Index>(), 0..5_u8, bytes), 1..4)
 }
 
+/// Applies mutations in order. The operations 0 to 4 overwrite, insert, truncate, delete and flip
+/// bits.
 fn changed(seed: &[u8], changes: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<u8> {
     let mut message = seed.to_vec();
     for (place, how, bytes) in changes {
@@ -53,7 +57,8 @@ fn changed(seed: &[u8], changes: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<u
     message
 }
 
-/// Checks that a decoder does not panic. The decoder itself checks what it accepts.
+/// Checks that a decoder doesn't panic on `cases` random inputs and as many mutated seeds. The
+/// decoder makes its own assertions about inputs that it accepts.
 fn survives(name: &str, cases: u32) {
     let read = decoders::decoder(name);
     let seeds = seeds_of(name);
@@ -75,6 +80,7 @@ fn survives(name: &str, cases: u32) {
     runner.run(&strategy, of_one).unwrap();
 }
 
+/// Defines one test per line, from its name, its decoder and the number of cases.
 macro_rules! survivors {
     ($($test:ident $name:literal $cases:literal)*) => {$(
         #[test]
@@ -107,6 +113,7 @@ survivors! {
     state_machines_survive_any_message "round" 16
 }
 
+/// Keeps the lists in step: each decoder needs a valid seed, a test above and a fuzz target.
 #[test]
 fn every_decoder_has_a_test_and_accepted_seeds() {
     let this = include_str!("main.rs");
@@ -114,7 +121,8 @@ fn every_decoder_has_a_test_and_accepted_seeds() {
         let seeds = seeds_of(name);
         assert!(seeds.iter().any(|(file, _)| is_valid(file)), "{name} has no seed");
         for (file, bytes) in seeds.iter().filter(|(file, _)| is_valid(file)) {
-            // `message_of_round` delivers the unchanged messages of all rounds.
+            // `[kind, 1]` delivers a round's message unmodified, which `message_of_round` already
+            // checks.
             let is_unchanged_message = *name == "round" && matches!(bytes.as_slice(), [_, 1]);
             assert!(is_unchanged_message || read(bytes), "{file} is refused");
         }
@@ -125,7 +133,7 @@ fn every_decoder_has_a_test_and_accepted_seeds() {
     }
 }
 
-/// These are all messages that signers send one another, in all rounds of all protocols.
+/// Covers every message that signers send one another, in all rounds of all protocols.
 #[test]
 fn each_of_the_24_kinds_of_messages_can_be_cut_anywhere() {
     assert_eq!(decoders::ROUNDS.len(), 24);
@@ -135,10 +143,11 @@ fn each_of_the_24_kinds_of_messages_can_be_cut_anywhere() {
         let cuts = [length / 2, 1];
         for cut in &cuts[..repetitions::part_or_all(1, 2)] {
             let [_, cut @ ..] = u32::try_from(*cut).unwrap().to_be_bytes();
-            // The message cut at this length, then with other bytes there.
+            // The input is the kind of message, 1 (patch it), a 3-byte offset and an operation:
+            // first 2 (truncate), then 0 (overwrite).
             read(&[&[number, 1], cut.as_slice(), &[2]].concat());
             read(&[&[number, 1], cut.as_slice(), &[0, 0xff, 0xff, 0xff, 0xff]].concat());
         }
-        assert!(!read(&[number, 0]), "{}: nothing is taken for a message", kind.name);
+        assert!(!read(&[number, 0]), "{}: an empty message was accepted", kind.name);
     }
 }

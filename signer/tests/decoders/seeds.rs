@@ -1,18 +1,21 @@
-//! Reads the seeds for fuzzing: examples of what each decoder reads. Those that need a running
-//! protocol are generated here. The others were recorded from running signers.
+//! Loads the seed corpus in `signer/fuzz/seeds`: sample inputs for each decoder, in files named
+//! `<decoder>-…`.
+//!
+//! Seeds that need a protocol run are generated here. The others were recorded from running
+//! signers.
 
 use std::path::PathBuf;
 
 use crate::decoders;
 
-/// Messages longer than this are not stored a second time as seeds of `round`. In bytes.
+/// The size in bytes from which a message isn't also stored as a seed of the `round` decoder.
 const LONG: usize = 16 * 1024;
 
 fn directory() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds")
 }
 
-/// Name and bytes of each seed of a fuzz target, sorted by name.
+/// Returns the file name and contents of each seed of a fuzz target, sorted by name.
 pub(crate) fn seeds_of(name: &str) -> Vec<(String, Vec<u8>)> {
     let mut seeds: Vec<_> = std::fs::read_dir(directory())
         .unwrap()
@@ -25,13 +28,13 @@ pub(crate) fn seeds_of(name: &str) -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-/// Whether a decoder must accept this seed. It need not accept inputs that once broke a decoder, and
-/// messages of other sessions.
+/// Whether the decoder must accept this seed. The exceptions are inputs that once broke a decoder
+/// (`-finding-`) and messages from other sessions (`-other-`).
 pub(crate) fn is_valid(file: &str) -> bool {
     !file.contains("-finding-") && !file.contains("-other-")
 }
 
-/// Set `STRONGROOM_NEW_SEEDS=1` to write the generated seeds.
+/// Set `STRONGROOM_NEW_SEEDS=1` to also write the generated seeds to the corpus.
 #[test]
 fn generated_seeds_are_accepted() {
     let write = std::env::var_os("STRONGROOM_NEW_SEEDS").is_some();
@@ -43,11 +46,13 @@ fn generated_seeds_are_accepted() {
     let mut ecdsa_messages = 0;
     for (number, kind) in (0_u8..).zip(decoders::ROUNDS) {
         let message = decoders::message_of_round(kind);
+        // A `round` seed starts with the kind of message and a mode: 0 replaces the message, 1
+        // patches its bytes, and 2 changes one of its fields.
         keep(format!("round-{number:02}"), &[number, 1]);
         if message.len() < LONG {
             keep(format!("round-other-{number:02}"), &[&[number, 0], message.as_slice()].concat());
         }
-        // The server reads the last message of signing, so `dkls` does not decode it.
+        // The last signing message is decoded by the server, so `dkls` doesn't cover it.
         if kind.name.starts_with("ecdsa") && kind.name != "ecdsa signing 3" {
             assert!(decoders::decoder("dkls")(&message), "{}", kind.name);
             keep(format!("round-other-field-{number}"), &[number, 2, 3, 1, 0, 0, 0, 0, 0]);

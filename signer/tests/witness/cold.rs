@@ -1,5 +1,10 @@
-//! A cold wallet. This signer, another offline signer and a device hold its key, and two of them
-//! must sign.
+//! Cold wallet fixture for the offline session tests: a 2-of-3 P2WSH multisig of the signer under
+//! test, a second air-gapped signer and a hardware device. The last two are simulated with fixed
+//! seeds.
+//!
+//! The functions append what the server would write to the log, in this order: [`request`] the key,
+//! [`record`] each ceremony round, [`fund`] the wallet, get a withdrawal [`approved`], and [`pay`]
+//! it. `me` is always the signer under test.
 
 use bitcoin::{
     OutPoint as Spent, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Txid, Witness,
@@ -41,9 +46,10 @@ use crate::steps::Steps as _;
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x70));
 const ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x71));
-/// The number of the other offline signer, which is simulated.
+/// The fixture number of the simulated air-gapped signer.
 pub(crate) const OTHER: u8 = 2;
 
+/// A policy that allows LTC withdrawals to one allowlisted address.
 pub(crate) fn policy() -> Policy {
     let destination = allowlisted(NETWORK, allowlisted_address(NETWORK), "known");
     Policy {
@@ -52,11 +58,12 @@ pub(crate) fn policy() -> Policy {
     }
 }
 
-/// The parts of the key that the other signer and the device hold.
+/// The keys of the simulated signer and the device, in that order.
 fn others() -> [Cosigner; 2] {
     [1, 2].map(|seed| Cosigner::from_seed(Secret::new(vec![seed; 64])))
 }
 
+/// The cosigner's descriptor key expression for its BIP 48 testnet P2WSH account.
 fn expression(cosigner: &Cosigner) -> String {
     cosigner.expression("48h/2h/0h/2h").unwrap().to_string()
 }
@@ -71,8 +78,8 @@ pub(crate) fn request(ledger: &mut TestLedger, me: SignerId) -> KeyId {
     ledger.approve_key(plan, vec![device])
 }
 
-/// Records what the signer returned in a round of the key's ceremony, and what
-/// the other signer returns.
+/// Records the signer's response to a round of the key ceremony, together with the simulated
+/// signer's.
 pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response: &SignerResponse) {
     match response.clone() {
         SignerResponse::Stepped { message, .. } => {
@@ -92,14 +99,16 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response
     }
 }
 
-/// Records this signer's part of the key's proof of possession, lets the others add theirs, and creates the wallet
-/// with some money in it.
+/// Completes the key's proof of possession from this signer's signature and those of the simulated
+/// cosigners, then creates the wallet and credits a deposit. Returns the deposit's UTXO and raw
+/// transaction.
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
     let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
     let text = approval_message::proof_of_possession(LOG, key, 1, active.proven_as());
     let digest = proof_of_possession::digest(&text);
-    // In the descriptor's order.
+    // Signatures go in the descriptor's key order. Fill every slot with ours, then overwrite the
+    // other two.
     let mut signatures = vec![own_signature.clone(); 3];
     for cosigner in others() {
         let (place, _) = cosigner.place(&descriptor).unwrap();
@@ -127,7 +136,7 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
     deposit(ledger, key_address(&active, NETWORK, DEPOSIT).unwrap())
 }
 
-/// Credits a deposit, and returns the transaction that made it.
+/// Credits a deposit. Returns its UTXO and raw transaction.
 fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let chain = Chain::for_network(NETWORK).unwrap();
     let to = utxo::Destination::parse(chain, address.as_str()).unwrap();
@@ -170,7 +179,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     (utxo, Bytes(serialize(&transaction)))
 }
 
-/// Requests a payment and approves it.
+/// Requests and approves a withdrawal that expires after `valid_s` seconds.
 pub(crate) fn approved(ledger: &mut TestLedger, valid_s: u64) -> Intent {
     let transfer = TransferId(Uuid::now_v7());
     let proposal = ProposalId(Uuid::now_v7());
@@ -184,7 +193,8 @@ pub(crate) fn approved(ledger: &mut TestLedger, valid_s: u64) -> Intent {
     intent
 }
 
-/// Builds the transaction of an approved payment.
+/// Builds the transaction of an approved withdrawal, and authorizes it as the first attempt, to be
+/// signed by `me`.
 pub(crate) fn pay(
     ledger: &mut TestLedger,
     key: KeyId,

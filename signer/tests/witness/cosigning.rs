@@ -1,6 +1,9 @@
-//! Tests which checkpoints a signer cosigns: those of its own log that continue the last one it
-//! cosigned. The server names the size of that last one, and proves that the new tree contains it
-//! unchanged. If it names another size, the signer responds with the right one (`WitnessConflict`).
+//! Tests which checkpoints (signed sizes and Merkle roots of the log) a signer cosigns as a
+//! witness: only those that match its own copy of the log and extend the last one it cosigned.
+//!
+//! A request states the size of that last checkpoint (the argument of `ledger.cosign`), with a
+//! consistency proof from there. If the size is wrong, the signer returns the right one in a
+//! `WitnessConflict`.
 
 use strongroom_domain::{
     ErrorCode,
@@ -20,6 +23,7 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
+/// A request to cosign any `checkpoint` text, with `ledger`'s consistency proof from size `old`.
 fn request(old: u64, ledger: &TestLedger, checkpoint: String) -> SignerRequest {
     SignerRequest::Cosign { old, proof: consistency_proof(&ledger.entries, old), checkpoint }
 }
@@ -41,8 +45,8 @@ fn a_signer_cosigns_the_growing_log() {
     let second = cosigned(ask(&signer, &home.ledger.cosign(before)));
     let text = home.ledger.checkpoint().text().to_owned();
     assert!(key.verify(&text, &second[0]).is_ok());
-    // The server repeats its request after a lost response, then asks with the size that the signer
-    // named.
+    // As after a lost response: the server's retry conflicts, and then succeeds with the size that
+    // the signer returned.
     let size = home.ledger.size();
     assert_eq!(ask(&signer, &home.ledger.cosign(before)), SignerResponse::WitnessConflict { size });
     cosigned(ask(&signer, &home.ledger.cosign(size)));
@@ -82,7 +86,7 @@ fn a_fork_is_not_cosigned() {
     home.ledger.grow(3);
     fork.grow(3);
     let signer = home.reader();
-    // Nothing was cosigned yet, so the signer compares with its own log.
+    // Nothing has been cosigned yet, so only the signer's own copy of the log reveals the fork.
     refused(&ask(&signer, &fork.cosign(0)), ErrorCode::SignerLogFork);
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
@@ -126,12 +130,13 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
         let checkpoint = format!("{}\n{kept}", note.text());
         refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
+    // Signed by the wrong keys, malformed, and empty.
     let others = log_keys(LOG, 1).sign(tree_head(&home.ledger.entries), seconds(9)).unwrap();
     let another = others.note().to_string();
     for checkpoint in [another, whole.replace("\n\n", "\n"), String::new()] {
         refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
-    // One of the two signatures is wrong.
+    // Corrupt one of the two signatures.
     let mut lines: Vec<_> = whole.lines().map(str::to_owned).collect();
     let last = lines.last_mut().unwrap();
     let at = last.len() - 9;
@@ -146,7 +151,7 @@ fn a_restarted_signer_remembers_what_it_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     cosigned(ask(&signer, &home.ledger.cosign(0)));
-    // Nothing is closed, as after a kill.
+    // Dropping without `close` simulates a kill.
     drop(signer);
     let size = home.ledger.size();
     home.ledger.grow(2);
@@ -161,7 +166,7 @@ fn a_cosignature_is_remembered_even_if_the_response_was_lost() {
     let signer = home.reader();
     signer.close().unwrap();
     drop(signer);
-    // Writes what the journal contains if the process dies before it responds.
+    // Write the journal record that remains if the process dies just before it responds.
     let size = home.ledger.size();
     let head = home.ledger.state.head;
     let root = tree_head(&home.ledger.entries).root;
@@ -196,7 +201,8 @@ fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let signer = home.reader();
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     drop(signer);
-    // The journal has the cosignature but no verified head, and the copy of the log is a fork.
+    // Craft a journal with the cosignature but no verified head, and replace the log copy with a
+    // fork. Only the cosigned root can reveal the mismatch.
     let mut fork = base.clone();
     fork.grow(2);
     let entries = fork.wire_entries();

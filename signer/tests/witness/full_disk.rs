@@ -1,4 +1,6 @@
-//! Tests that the signer's program ends if it can't write, so that its supervisor starts it again.
+//! Tests that the signer process exits when it can't write its journal or log copy, so that its
+//! supervisor restarts it, and that it works again afterwards. A file size limit of zero simulates
+//! the full disk.
 
 use std::{
     fs,
@@ -17,8 +19,8 @@ use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
 use crate::{home::*, steps::Steps as _};
 
-/// Starts the program so that no file can grow, and sends it the requests. It must end with an error.
-/// Returns its last line.
+/// Starts the binary with a file size limit of zero, sends it the requests over TLS, and asserts
+/// that it exits with status 1. Returns the last line of its stderr.
 fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
     let data = home.directory();
     let server = TlsKey::from_seed(&[7; 32]);
@@ -27,7 +29,8 @@ fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
     write_durably(&data.join("passphrase"), passphrase().expose(), IfExists::Keep).unwrap();
     let config = "listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
     fs::write(data.join("signer.toml"), config).unwrap();
-    // Without the trap, a signal would end the program. `timeout` ends one that wrongly goes on.
+    // Ignore `SIGXFSZ`, so that writes fail instead of killing the process. `timeout` kills a
+    // signer that wrongly keeps running.
     let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" serve --config \"$1\"";
     let mut program = Command::new("sh")
         .args(["-c", script, env!("CARGO_BIN_EXE_strongroom-signer"), "signer.toml"])
@@ -50,7 +53,7 @@ fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
             .write_all(&encode(1, &serde_json::to_vec(request).unwrap()).unwrap())
             .unwrap();
         stream.get_mut().flush().unwrap();
-        // Waits for the response. The last one may be lost when the signer ends.
+        // Wait for the response. The last one may be lost as the signer exits.
         let response_bytes = stream.fill_buf().map_or(0, <[u8]>::len);
         stream.consume(response_bytes);
     }

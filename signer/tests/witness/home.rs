@@ -1,4 +1,7 @@
-//! One real signer, and a log that enrolls it. There is no server: the tests write the log and send it to the signer.
+//! The shared fixture, [`SignerHome`]: one real signer's data directory and a log that enrolls it,
+//! with helpers that send requests and check responses.
+//!
+//! There is no server. Tests append to the log themselves and call the signer in-process.
 
 use std::path::{Path, PathBuf};
 
@@ -29,10 +32,11 @@ use tempfile::TempDir;
 
 use crate::cold;
 
-/// A signer's directory, and the honest log.
+/// A signer's data directory, and the honest log. Tests clone the log to create forks.
 pub(crate) struct SignerHome {
     directory: TempDir,
     pub(crate) ledger: TestLedger,
+    /// The ID of the signer under test.
     pub(crate) me: SignerId,
 }
 
@@ -40,6 +44,7 @@ pub(crate) fn passphrase() -> Secret {
     Secret::new(b"open sesame".to_vec())
 }
 
+/// Creates an air-gapped signer's identity from a fixed mnemonic, so it is the same every time.
 fn offline_identity(
     directory: &Path,
     name: &str,
@@ -49,8 +54,8 @@ fn offline_identity(
     Identity::create_offline(directory, name, passphrase, &mnemonic)
 }
 
-/// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
-/// approver and a key custodian.
+/// Enrolls this signer, the simulated signer of [`cold`], and one external witness per signature
+/// algorithm. [`ANN`] is both an approver and a key custodian.
 fn governance(me: &Enrollment) -> GovernanceConfig {
     let other = governance::Enrollment {
         link: SignerConnectivity::Offline,
@@ -71,22 +76,25 @@ fn governance(me: &Enrollment) -> GovernanceConfig {
     governance
 }
 
+/// Converts Unix seconds to a timestamp.
 pub(crate) fn seconds(at: u64) -> Timestamp {
     Timestamp::EPOCH.plus_seconds(at)
 }
 
 impl SignerHome {
-    /// A signer that has read nothing yet, and a log that enrolls it.
+    /// Creates a networked signer with an empty log copy, and a log that enrolls it.
     pub(crate) fn connected() -> Self {
         Self::create(Identity::create, clock())
     }
 
-    /// Like [`Self::connected`], with an offline signer, and three hours ago.
+    /// Like [`Self::connected`], but the signer is air-gapped and the log's clock is three hours in
+    /// the past.
     pub(crate) fn offline() -> Self {
         Self::create(offline_identity, Timestamp::from_micros(clock().micros() - 3 * 3_600_000_000))
     }
 
-    /// Puts a new host with the same seed words in the signer's place.
+    /// Replaces the air-gapped signer's host with one restored from its mnemonic: the same
+    /// identity, with an empty journal and log copy.
     pub(crate) fn restore_from_mnemonic(&mut self) {
         let directory = tempfile::tempdir().unwrap();
         let enrollment = offline_identity(directory.path(), "signer 1", &passphrase()).unwrap();
@@ -113,6 +121,7 @@ impl SignerHome {
         self.directory.path()
     }
 
+    /// The path of the signer's copy of the log.
     pub(crate) fn copy(&self) -> PathBuf {
         self.directory.path().join("log.jsonl")
     }
@@ -136,7 +145,7 @@ impl SignerHome {
         Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })
     }
 
-    /// Reads the log copy of the stopped signer as a start does.
+    /// Loads the stopped signer's snapshot and log copy, as it does at startup.
     pub(crate) fn follower(&self) -> Follower {
         let (identity, sealer) = Identity::open(self.directory(), &passphrase()).unwrap();
         let journal = SigningHistory::open(&self.directory().join("journal")).unwrap();
@@ -151,7 +160,7 @@ impl SignerHome {
         Follower::open(&self.copy(), state, pinned, clock(), snapshot).unwrap()
     }
 
-    /// Encrypts the signer's files.
+    /// The sealer that encrypts the signer's files.
     pub(crate) fn sealer(&self) -> Sealer {
         Sealer::open(self.directory(), &passphrase()).unwrap()
     }
@@ -169,11 +178,13 @@ impl SignerHome {
     }
 }
 
+/// Sends a request through the signer's JSON interface, and returns the response.
 pub(crate) fn ask(signer: &Signer, request: &SignerRequest) -> SignerResponse {
     let response = signer.respond(&serde_json::to_vec(request).unwrap());
     serde_json::from_slice(&response).unwrap()
 }
 
+/// The head of the signer's copy of the log.
 pub(crate) fn head(signer: &Signer) -> Head {
     match ask(signer, &SignerRequest::Status) {
         SignerResponse::Status { head, .. } => head,
@@ -189,6 +200,7 @@ pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
     )
 }
 
+/// Like [`push`], and asserts that the signer has caught up with `ledger`.
 #[track_caller]
 pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
     let response = push(signer, ledger);
@@ -198,6 +210,7 @@ pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
     );
 }
 
+/// Asserts that the signer cosigned, and returns the cosignatures.
 #[track_caller]
 pub(crate) fn cosigned(response: SignerResponse) -> Vec<NoteSignature> {
     match response {
@@ -206,6 +219,7 @@ pub(crate) fn cosigned(response: SignerResponse) -> Vec<NoteSignature> {
     }
 }
 
+/// Asserts that the response is a refusal with this code.
 #[track_caller]
 pub(crate) fn refused(response: &SignerResponse, code: ErrorCode) {
     match response {
@@ -214,6 +228,7 @@ pub(crate) fn refused(response: &SignerResponse, code: ErrorCode) {
     }
 }
 
+/// Asserts that the signer reports corruption, with `word` in the reason.
 #[track_caller]
 pub(crate) fn corrupt(response: &SignerResponse, word: &str) {
     match response {

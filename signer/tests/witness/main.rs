@@ -1,5 +1,10 @@
-//! Tests the signer as a witness, and which cosignatures it requires before it acts. Calls a real
-//! signer with the server's messages, without a network.
+//! Integration tests for how a signer follows the event log: cosigning, required cosignatures,
+//! rollbacks, snapshots and offline signing sessions. Most call a real signer in-process with the
+//! server's messages; the fixture is in [`home`].
+//!
+//! A *checkpoint* is the log's signed size and Merkle root. A *witness* cosigns checkpoints that
+//! extend the last one it saw. Signers are witnesses, and act only on entries that enough witnesses
+//! have cosigned, so that a compromised server can't show one signer a private fork.
 
 #![allow(
     clippy::unwrap_used,

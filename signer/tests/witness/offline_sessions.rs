@@ -1,4 +1,10 @@
-//! Tests signing sessions with an offline signer: what it reads from a medium, what it signs, and what it refuses.
+//! Tests offline signing sessions with an air-gapped signer: what it imports, what it signs, and
+//! what it refuses.
+//!
+//! In a session, two *key custodians* unlock the signer, import the log and a witnessed checkpoint
+//! from a *medium* (such as a USB stick, here a string of JSON lines), review each payment on the
+//! screen, and carry the responses back. A signer that *abstains* promises never to sign a payment,
+//! which lets the transfer end.
 
 use std::fs;
 
@@ -35,34 +41,37 @@ use uuid::Uuid;
 
 use crate::{cold, home::*, steps::Steps as _};
 
-/// What custodians type to let the payment be signed: its amount and its fee.
+/// What the custodians type to confirm the payment: its amount plus its fee.
 const SIGN: &str = "0.00410000 LTC\n";
 
-/// A payment with this many seconds for its approval can still be signed. The logs of these tests are from
-/// three hours ago.
+/// An approval lifetime that outlasts the session. The logs of these tests are dated three hours
+/// ago.
 const VALID_S: u64 = 86_400;
-/// The approval of this payment has expired before the offline session.
+/// An approval lifetime that has expired by the time of the session.
 const EXPIRED_S: u64 = 60;
 
-/// The two custodians who approve nothing.
+/// Two key custodians who aren't approvers.
 const TWO: [UserId; 2] = KEY_CUSTODIANS;
 
-/// A medium with the whole log, and a checkpoint that both witnesses cosigned now.
+/// A medium with the whole log, and a checkpoint that both witnesses have just cosigned.
 fn whole(ledger: &TestLedger) -> String {
     with(ledger, &ledger.witnessed_by(2))
 }
 
+/// A medium with the whole log and this checkpoint.
 fn with(ledger: &TestLedger, checkpoint: &str) -> String {
     let entries = ledger.wire_entries();
     let checkpoint = SignerRequest::Checkpoint { checkpoint: checkpoint.to_owned() };
     lines(&[SignerRequest::Extend { entries, signed_head: None }, checkpoint])
 }
 
+/// Encodes requests as a medium, one JSON line each.
 fn lines(requests: &[SignerRequest]) -> String {
     requests.iter().map(|request| serde_json::to_string(request).unwrap() + "\n").collect()
 }
 
-/// These custodians bring the whole log and type this. Returns the responses and the screen's text.
+/// Runs a session in which these custodians import the whole log and enter `typed` at the prompts.
+/// Returns the result and the screen output.
 fn offline_session(
     home: &SignerHome,
     custodians: [UserId; 2],
@@ -99,11 +108,12 @@ fn finish(
     (completed_session, String::from_utf8(out).unwrap())
 }
 
-/// In the year 2096.
+/// A clock that was mistakenly set to the year 2096.
 fn mistyped_date() -> Timestamp {
     seconds(4_000_000_000)
 }
 
+/// Asserts that the whole session was refused with this code.
 #[track_caller]
 fn refused_by(
     completed_session: Result<OfflineSessionCompleted, OfflineSessionError>,
@@ -115,6 +125,7 @@ fn refused_by(
     }
 }
 
+/// The session's response to one round of a key ceremony or proof of possession.
 fn response_for(
     completed_session: &OfflineSessionCompleted,
     work: SessionPurpose,
@@ -127,7 +138,8 @@ fn response_for(
     completed_session.response_to(&request).cloned().unwrap()
 }
 
-/// Makes the key in three offline sessions, and puts money into its wallet.
+/// Creates the cold wallet's key in three offline sessions (two ceremony rounds and the proof of
+/// possession), and funds the wallet.
 fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);
@@ -148,7 +160,8 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     (home, key, utxo)
 }
 
-/// A cold wallet with a payment that waits for this signer. It was approved for `valid_s` seconds.
+/// A cold wallet with a withdrawal that awaits this signer's signature. Its approval is valid for
+/// `valid_s` seconds.
 fn paying(valid_s: u64) -> (SignerHome, TransferId) {
     let (mut home, key, utxo) = funded();
     let intent = cold::approved(&mut home.ledger, valid_s);
@@ -156,6 +169,7 @@ fn paying(valid_s: u64) -> (SignerHome, TransferId) {
     (home, transfer)
 }
 
+/// The session's signatures for the transfer's first attempt, if it signed.
 fn signatures(
     completed_session: &OfflineSessionCompleted,
     transfer: TransferId,
@@ -174,7 +188,7 @@ fn tighten(ledger: &mut TestLedger, effect: impl Into<RuleEffect>) {
     ledger.run(Command::TightenPolicy { policy, user: OLA });
 }
 
-/// Lets the quorum agree to a change.
+/// Proposes a change and has a quorum approve it.
 fn agree(ledger: &mut TestLedger, subject: Subject) {
     let proposal = ProposalId(Uuid::now_v7());
     let initiator = INITIATOR;
@@ -183,7 +197,7 @@ fn agree(ledger: &mut TestLedger, subject: Subject) {
     ledger.approve(proposal, &[ANN, BEN]);
 }
 
-/// It also generates the key without a network.
+/// The happy path, from air-gapped key generation to a valid partial signature.
 #[test]
 fn an_offline_signer_signs_what_its_own_log_approves() {
     let (home, transfer) = paying(VALID_S);
@@ -215,7 +229,8 @@ fn lost_responses_are_given_again_at_the_next_offline_session() {
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
 }
 
-/// A payment that they leave waits for another offline session.
+/// Entering a wrong total and then an empty line defers the payment to a later session. Entering
+/// `no` and a reason refuses it.
 #[test]
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (home, transfer) = paying(VALID_S);
@@ -228,11 +243,13 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
         (refusal.code, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
-    // So the transfer can end without another offline session.
+    // The signer also abstains, so the transfer can end without another session.
     let abstained = refused.response_to(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
+/// Separation of duties: `ANN` approved the withdrawal, so she can't also be a custodian when it is
+/// signed. The session's other work still proceeds.
 #[test]
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
@@ -279,7 +296,8 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
 #[test]
 fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     let (mut home, transfer) = paying(VALID_S);
-    // Returns what the custodians read, and the rule by which the payment is refused.
+    // Runs a session. Returns the changes shown to the custodians, and the code with which the
+    // payment is refused.
     let refused = |home: &SignerHome| {
         let signer = home.try_open().unwrap();
         medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
@@ -295,7 +313,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     let (shown, code) = refused(&home);
     assert!(shown.contains("policy 2 is in force"), "{shown}");
     assert_eq!(code, ErrorCode::TimeLock);
-    // Somebody takes the place of one of the two who approved the payment.
+    // Replace one of the payment's two approvers with a new user.
     let gone = ANN;
     let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
     for change in [UserChange::Enroll(other), UserChange::Remove { user: gone }] {
@@ -306,7 +324,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     assert_eq!(code, ErrorCode::SignerQuorum);
 }
 
-/// Some hosts have no battery for their clock.
+/// A host without a clock battery boots in 1970. It signs again once its clock is right.
 #[test]
 fn a_host_that_believes_it_is_1970_signs_nothing() {
     let (home, transfer) = paying(VALID_S);
@@ -331,14 +349,15 @@ fn a_date_that_custodians_mistyped_spoils_no_later_offline_session() {
     offline_session(&home, TWO, "").0.unwrap();
 }
 
-/// The journal keeps the mistyped date, so the signer reads it at every start.
-/// The signer still doesn't trust the dates of late requests.
+/// A request that arrives long after its timestamp may have been backdated to evade a velocity
+/// limit. The signer must still distrust it after one run with its clock far ahead, although the
+/// journal keeps that date and it is read at every start.
 #[test]
 fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let (mut home, key, utxo) = funded();
     let max = VelocityLimit::Count { transfers: 1 };
     tighten(&mut home.ledger, Velocity { window_s: 3_600, per: LimitPer::Wallet, max });
-    // Two hours apart by their dates, but this signer reads both at once.
+    // The two requests are dated two hours apart, but reach this signer together.
     cold::approved(&mut home.ledger, VALID_S);
     home.ledger.wait(7_200);
     let intent = cold::approved(&mut home.ledger, VALID_S);
@@ -359,7 +378,8 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     refused(&home);
 }
 
-/// A compromised server could otherwise hide a change: it first gives custodians a medium that is too old.
+/// Otherwise a compromised server could hide a change by first supplying a medium that is too old,
+/// so that the session which shows the change fails.
 #[test]
 fn changes_are_shown_until_an_offline_session_is_finished() {
     let mut home = SignerHome::offline();
@@ -379,6 +399,8 @@ fn changes_are_shown_until_an_offline_session_is_finished() {
     assert!(!shown().contains("policy"), "{}", shown());
 }
 
+/// An air-gapped signer can't see when entries were written. An old witnessed checkpoint on the
+/// medium proves that the delay has elapsed.
 #[test]
 fn a_time_lock_passes_while_nobody_visits() {
     let (mut home, key, utxo) = funded();
@@ -388,7 +410,7 @@ fn a_time_lock_passes_while_nobody_visits() {
     let seen = home.ledger.witnessed_at(&[home.ledger.now; 2]);
     home.ledger.wait(1_800);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
-    // For all that this signer knows, the server has only just written the approval.
+    // Without that checkpoint, the signer must assume that the approval was only just written.
     let late = offline_session(&home, TWO, SIGN).0.unwrap();
     let response = late.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
@@ -415,7 +437,7 @@ fn an_offline_session_gives_the_same_signatures_after_any_power_cut() {
     let written = fs::read(&journal).unwrap();
     let mut end = before;
     for line in written[before..].split_inclusive(|byte| *byte == b'\n') {
-        // In the middle of a write, so this record and all after it are lost.
+        // Truncate in the middle of a record, losing it and everything after it.
         fs::write(&journal, &written[..end + line.len() / 2]).unwrap();
         let again = offline_session(&home, TWO, SIGN).0.unwrap();
         assert_eq!(signatures(&again, transfer), whole, "after {end} bytes");
@@ -430,11 +452,12 @@ fn only_key_custodians_can_visit_a_signer() {
         offline_session(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0,
         ErrorCode::RoleMissing,
     );
+    // A networked signer has no offline sessions at all.
     let connected = SignerHome::connected();
     refused_by(offline_session(&connected, TWO, "").0, ErrorCode::OfflineSessionInvalid);
 }
 
-/// A log of 25 hours is too old.
+/// Cosignatures that are 25 hours old are too stale, while 23 hours are accepted.
 #[test]
 fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
     let home = SignerHome::offline();
@@ -445,11 +468,12 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
     let bring = |checkpoint: &str| bring(&home, &with(&home.ledger, checkpoint), TWO, "").0;
     refused_by(bring(&cosigned(25)), ErrorCode::SignerCheckpointStale);
     refused_by(bring(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotWitnessed);
-    // A signer with a network would already refuse this one.
+    // A networked signer would refuse a checkpoint this old.
     bring(&cosigned(23)).unwrap();
 }
 
-/// Otherwise the signer could sign again what it doesn't remember.
+/// A signer restored from an old disk image has lost part of its signing history, so it could sign
+/// the same transfer again.
 #[test]
 fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
     let mut home = SignerHome::offline();
@@ -464,7 +488,8 @@ fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
     assert_eq!(offline_session(&home, TWO, "").0.unwrap().number, 2);
 }
 
-/// Checks that the signer works again only after a quorum has released it.
+/// Asserts that the signer refuses sessions, both before and during its quarantine, and then has a
+/// quorum release it.
 fn release_by_quorum(home: &mut SignerHome) {
     refused_by(offline_session(home, TWO, "").0, ErrorCode::OfflineSessionRollback);
     let quarantined = Quarantined { user: OLA, reason: "a new disk".to_owned() };
@@ -474,7 +499,7 @@ fn release_by_quorum(home: &mut SignerHome) {
     agree(&mut home.ledger, subject);
 }
 
-/// A quorum releases it.
+/// A rebuilt host has an empty journal, so a quorum must release it first.
 #[test]
 fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     let (mut home, transfer) = paying(VALID_S);
@@ -482,12 +507,13 @@ fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     assert!(before.is_some());
     home.restore_from_mnemonic();
     release_by_quorum(&mut home);
-    // RFC 6979 gives the same bytes, unless one of the hosts was tampered with.
+    // Signing is deterministic (RFC 6979), so the bytes match unless one of the hosts was tampered
+    // with.
     assert_eq!(signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer), before);
 }
 
-/// The old host may have signed them, and somebody may hide its responses.
-/// The new host is made from the seed words.
+/// A host rebuilt from the mnemonic must not abstain from earlier payments: the old host may have
+/// signed them, and an attacker may be withholding those signatures.
 #[test]
 fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     let (mut home, transfer) = paying(EXPIRED_S);
@@ -518,7 +544,7 @@ fn what_a_corrupt_medium_had_before_the_corruption_stays_valid() {
     ]);
     let error = medium::read(&signer, corrupt.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Refused { verified: 2, .. }), "{error}");
-    // Half of a line.
+    // A truncated line.
     let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
@@ -537,7 +563,7 @@ fn a_medium_with_another_log_or_an_endless_line_is_refused() {
     let error = medium::read(&signer, whole(&other.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { verified: 0, refusal } = &error else { panic!("{error}") };
     assert_eq!(refusal.code, ErrorCode::SignerGenesis);
-    // Spaces are allowed, but so many would fill the memory.
+    // Leading whitespace is valid JSON, but an unbounded line could exhaust memory.
     let endless = " ".repeat(MAX_BODY) + &whole(&home.ledger);
     let error = medium::read(&signer, endless.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
@@ -554,6 +580,7 @@ fn a_medium_with_another_history_or_with_requests_is_refused() {
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.code, ErrorCode::SignerLogFork);
+    // A medium can't carry requests for work: the signer derives those from the log.
     let request = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, request.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");

@@ -1,4 +1,9 @@
-//! Tests that a signer acts on an entry only after enough witnesses have cosigned it.
+//! Tests that a signer acts on a log entry only after enough witnesses have recently cosigned a
+//! checkpoint that includes it. This stops a compromised server from showing the signer a private
+//! fork, or hiding new entries.
+//!
+//! The fixture has three witnesses: the signer itself and two external ones. The tests probe with a
+//! request to begin a key ceremony, which depends on the entry that approved the key.
 
 use std::time::SystemTime;
 
@@ -10,8 +15,8 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
-/// Checks that the log's rules allowed the request. It then fails because these tests have no token
-/// for the key.
+/// Asserts that a request passed the log and witness checks. It then fails as unavailable, because
+/// these tests have no HSM for the key.
 #[track_caller]
 fn goes_ahead(response: &SignerResponse) {
     assert!(matches!(response, SignerResponse::Unavailable { .. }), "{response:?}");
@@ -36,7 +41,7 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
         SignerResponse::Witnessed { size }
     );
     goes_ahead(&ask(&signer, &request));
-    // An older checkpoint does not reduce what is covered.
+    // An older checkpoint doesn't reduce the witnessed size.
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
         SignerResponse::Witnessed { size }
@@ -51,8 +56,8 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
     goes_ahead(&ask(&signer, &request));
 }
 
-/// There are three witnesses. Two are enough for a key that one signer uses alone, but not for a
-/// key that two signers use together.
+/// Two of the three witnesses are enough for a single-signer key, but not for a key with a
+/// threshold of two.
 #[test]
 fn a_key_of_more_signers_needs_more_witnesses() {
     let mut home = SignerHome::connected();
@@ -69,7 +74,7 @@ fn a_key_of_more_signers_needs_more_witnesses() {
         private_messages: Vec::new(),
     };
     refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
-    // Another checkpoint brings the third cosignature.
+    // Cosignatures accumulate: the third, the signer's own, arrives with another checkpoint.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
@@ -80,8 +85,8 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
 }
 
-/// With an old checkpoint, a server could hide later entries such as a freeze. The cosignatures
-/// must be recent, but the approvals may be older.
+/// With an old checkpoint, a compromised server could hide later entries such as a freeze. The
+/// cosignatures must therefore be recent, although the approvals may be older.
 #[test]
 fn a_key_is_used_with_recent_cosignatures_only() {
     let mut home = SignerHome::connected();
@@ -94,8 +99,8 @@ fn a_key_is_used_with_recent_cosignatures_only() {
         let response = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
         assert!(matches!(response, SignerResponse::Witnessed { .. }), "{response:?}");
     };
-    // The governance configuration accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
-    // recent either.
+    // The governance configuration accepts cosignatures for 600 seconds. One from a witness whose
+    // clock is ahead doesn't count as recent either.
     let stale = now - 700;
     let recent = now - 300;
     let ahead = now + 3_600;
@@ -136,7 +141,7 @@ fn a_checkpoint_needs_enough_different_witnesses() {
             ErrorCode::SignerCheckpoint,
         );
     }
-    // The signer's own cosignature counts as one. The same one twice counts once.
+    // The signer's own cosignature counts, but two from the same witness count only once.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
@@ -165,6 +170,8 @@ fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
     refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
 }
 
+/// A witnessed checkpoint of another history proves that the log has forked, so the signer fails
+/// closed on later requests too.
 #[test]
 fn a_signer_stops_when_the_witnesses_saw_another_history() {
     let mut home = SignerHome::connected();

@@ -1,7 +1,10 @@
-//! Tests how a signer rolls back to an earlier state of the log with a quorum's certificate. A signer
-//! that has read entries which the server lost would take the log's new entries for a fork. The
-//! certificate makes it give up the lost ones. Each rollback has a number, which becomes a part
-//! of the log's name, so that cosignatures of the abandoned history don't count any more.
+//! Tests rolling a signer's log back to an earlier entry, as is needed when the server is restored
+//! from an incomplete backup.
+//!
+//! A signer that has read the lost entries would treat the log's new entries as a fork. A
+//! *certificate* signed by a quorum makes it abandon the lost ones. Each rollback has a sequence
+//! number that becomes part of the log's origin (its name in checkpoints), which invalidates
+//! cosignatures of the abandoned history.
 
 use std::fs;
 
@@ -21,9 +24,9 @@ use uuid::Uuid;
 
 use crate::{home::*, steps::Steps as _};
 
-/// A signer has read and cosigned the whole log, and stopped. Then the server was restored from a
-/// backup that lacks the last three entries. Returns the restored log, and the certificate to
-/// roll it back.
+/// Sets up a stopped signer that has read and cosigned the whole log, and a server restored from a
+/// backup that lacks the last three entries. Returns the signer, the restored log and the rollback
+/// certificate. `home.ledger` keeps the abandoned history.
 fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);
@@ -37,6 +40,7 @@ fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
     (home, old, certificate)
 }
 
+/// Applies the certificate to the signer's files. Returns 0 if there was nothing to truncate.
 fn rolled_back(home: &SignerHome, certificate: &LogRolledBack) -> Result<u64, RollbackError> {
     roll_back(home.directory(), home.genesis(), certificate)
 }
@@ -80,7 +84,7 @@ fn a_log_rolls_back_to_where_its_quorum_decided() {
     let key = ledger.request_key(home.me);
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
-    // Cosignatures of the abandoned history don't count, because the log's name has changed.
+    // Cosignatures of the abandoned history are invalid, because the log's origin has changed.
     let given_up = home.ledger.witnessed_by(2);
     refused(
         &ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }),
@@ -132,7 +136,8 @@ fn the_number_of_an_abandoned_rollback_is_not_reused() {
     second.run(Command::RollBackLog(certificate));
     second.grow(1);
     drop(home.reader_of(&second));
-    // Rolls back to before the first rollback, so the log there has no record of one.
+    // Roll back to before the first rollback. The log has no record of it there, so the next
+    // certificate would reuse number 1.
     let from = ledger.size() - 1;
     let again = ledger.rollback(from, second.state.head);
     assert!(matches!(
@@ -161,6 +166,7 @@ fn a_forged_certificate_changes_nothing() {
     check_refused(&|c| c.rollback.number = 2);
     check_refused(&|c| c.rollback.abandoned.position = Position::LAST);
     check_refused(&|c| c.rollback.from.leaf = Digest([1; 32]));
+    // The remaining certificates are validly signed, but don't match this signer's log.
     let end = home.ledger.state.head;
     let ahead = Head { position: Position::LAST, leaf: Digest([3; 32]) };
     let cases = [
@@ -191,13 +197,14 @@ fn a_rollback_that_crashed_is_completed_at_the_start() {
     rolled_back(&home, &certificate).unwrap();
     let cut = fs::read(home.copy()).unwrap();
     assert!(whole.starts_with(&cut) && whole.len() > cut.len());
-    // The journal has the certificate, but the copy of the log was not cut yet.
+    // Simulate a crash after the journal recorded the certificate, but before the log copy was
+    // truncated.
     fs::write(home.copy(), &whole).unwrap();
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
     assert_eq!(fs::read(home.copy()).unwrap(), cut);
-    // The process was killed after it stored the rollback's entry, and before the journal
-    // recorded the new head.
+    // Simulate a crash after the rollback's own entry was stored, but before the journal recorded
+    // the new head. That entry must not be truncated.
     ledger.run(Command::RollBackLog(certificate.clone()));
     follow(&signer, &ledger);
     drop(signer);
@@ -244,6 +251,7 @@ fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
     cosigned(ask(&signer, &home.ledger.cosign(0)));
 }
 
+/// Here the signer learns of the first rollback only from the log, without applying a certificate.
 #[test]
 fn the_number_of_a_rollback_from_the_log_is_not_reused() {
     let mut home = SignerHome::connected();
@@ -257,8 +265,8 @@ fn the_number_of_a_rollback_from_the_log_is_not_reused() {
     let signer = home.reader();
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     drop(signer);
-    // The rolled-back log has no record of a rollback. Its next number would be 1, under which this
-    // signer has already cosigned another history.
+    // The rolled-back log has no record of a rollback, so its next number would be 1. This signer
+    // has already cosigned another history under that number.
     let again = home.ledger.numbered_rollback(1, before, home.ledger.state.head);
     let error = rolled_back(&home, &again).unwrap_err();
     assert!(matches!(error, RollbackError::Number { number: 1, last: 1 }), "{error}");

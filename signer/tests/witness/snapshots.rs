@@ -1,6 +1,7 @@
-//! Tests from which snapshots a signer starts. After a start, `applied` is the number of entries
-//! whose effects it had to compute again: those after its snapshot, or all if it ignored the
-//! snapshot.
+//! Tests which snapshots of its replayed state a signer trusts at startup.
+//!
+//! `applied()` is the number of log entries that the signer had to replay: those after its
+//! snapshot, or all of them if it ignored the snapshot.
 
 use std::{fs, path::PathBuf};
 
@@ -15,12 +16,13 @@ fn file(home: &SignerHome) -> PathBuf {
     home.directory().join("snapshot")
 }
 
-/// A stopped signer that has read all of `ledger` and written a snapshot.
+/// Has the signer read all of `ledger` and stop, then writes its snapshot.
 fn stop(home: &SignerHome, ledger: &TestLedger) {
     home.reader_of(ledger).close().unwrap();
     snapshot::write(home.directory(), &home.sealer(), &home.follower()).unwrap();
 }
 
+/// A stopped signer whose snapshot covers its whole log.
 fn stopped() -> SignerHome {
     let mut home = SignerHome::connected();
     home.ledger.grow(3);
@@ -52,6 +54,7 @@ fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
         fs::write(file(&home), bytes).unwrap();
         assert_eq!(home.follower().applied(), home.ledger.size(), "{what}");
     }
+    // Correctly encrypted for this signer and log, but in a format that this build can't parse.
     let context = format!("signer:{}/log:{}", home.me, home.genesis());
     let older = |out: &mut dyn std::io::Write| out.write_all(br#"{"state":{}}"#);
     home.sealer().write_snapshot(&file(&home), &context, older).unwrap();
@@ -69,7 +72,8 @@ fn a_snapshot_of_entries_that_a_quorum_gave_up_is_ignored() {
     stop(&home, &home.ledger);
     let certificate = home.ledger.rollback(ledger.size(), home.ledger.state.head);
     roll_back(home.directory(), home.genesis(), &certificate).unwrap();
-    assert_eq!(home.follower().applied(), ledger.size(), "it is newer than the copy");
+    assert_eq!(home.follower().applied(), ledger.size(), "the snapshot is ahead of the log copy");
+    // The log grows past the snapshot's position again, with different entries.
     ledger.run(Command::RollBackLog(certificate));
     ledger.grow(4);
     let signer = home.reader_of(&ledger);

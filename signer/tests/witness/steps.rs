@@ -1,4 +1,5 @@
-//! The steps that these tests take with their logs.
+//! [`Steps`], the shorthands with which the tests in this directory build logs, witnessed
+//! checkpoints and rollback certificates.
 
 use strongroom_domain::{
     AccountId, ClientId, Command, Head, KeyId, Network, ProposalId, SignerId, Timestamp,
@@ -13,8 +14,10 @@ use strongroom_domain_testkit::{
 };
 use uuid::Uuid;
 
+/// Extends [`TestLedger`] with what the server, the approvers and the external witnesses would do.
 pub(crate) trait Steps {
-    /// Appends entries that have no effect on the tests. They are random, so two clones diverge.
+    /// Appends filler entries. They contain random IDs, so growing two clones of a log creates a
+    /// fork.
     fn grow(&mut self, entries: u8);
 
     /// The same log with only its first `size` entries.
@@ -28,7 +31,8 @@ pub(crate) trait Steps {
         self.witnessed_at(&vec![clock(); witnesses])
     }
 
-    /// A quorum's certificate that rolls the log back from `abandoned` to entry `from`.
+    /// A quorum's certificate that rolls the log back from the head `abandoned` to entry `from`,
+    /// with the next sequence number.
     fn rollback(&self, from: u64, abandoned: Head) -> LogRolledBack;
 
     /// Like [`Self::rollback`], with any sequence number.

@@ -1,5 +1,6 @@
-//! Tests how a signer refuses an entry that it can't read. An entry of a newer build is genuine, so
-//! the signer reports its own version as the problem, and not a fork.
+//! Tests how a signer refuses a log entry that it can't parse. A correctly chained entry from a
+//! newer build is genuine, so the signer must report its own version as the problem, and not a
+//! fork.
 
 use strongroom_domain::ErrorCode;
 use strongroom_signer_testkit::LedgerExt as _;
@@ -13,6 +14,7 @@ fn what_only_a_newer_build_knows_is_no_fork() {
     let initialized = home.ledger.clone();
     home.ledger.grow(1);
     let payload = home.ledger.wire_entries().pop().unwrap().payload;
+    // An unknown command, event type and stream type.
     for (current, newer) in [
         ("\"open-account\"", "\"open-office\""),
         ("\"account.opened\"", "\"account.painted\""),
@@ -23,7 +25,7 @@ fn what_only_a_newer_build_knows_is_no_fork() {
         let mut ledger = initialized.clone();
         ledger.force_payload(changed.clone().into_bytes());
         refused(&push(&signer, &ledger), ErrorCode::SignerVersion);
-        // The entry has the hash of another payload.
+        // The same payload is a fork if it doesn't match the hash in its entry.
         let mut ledger = home.ledger.clone();
         ledger.entries.last_mut().unwrap().payload = changed.into_bytes();
         refused(&push(&signer, &ledger), ErrorCode::SignerLogFork);

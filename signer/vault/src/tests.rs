@@ -1,4 +1,5 @@
-//! Accepted addresses and settings, and servers that misbehave. Tests with a real Vault are in
+//! Tests the Vault client without a Vault: validation of addresses and settings, URL escaping,
+//! misbehaving servers, and keeping secrets out of logs. The tests against a real Vault are in
 //! `signer/tests/at_rest`.
 
 use std::{
@@ -97,9 +98,10 @@ fn a_keys_name_never_leads_out_of_the_transit_engine() {
     }
 }
 
+/// A Vault token that is easy to search for in logs.
 const TOKEN: &str = "hvs.ZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZ";
 
-/// Sends one request to a socket that responds with `response`, and then hangs.
+/// Sends one request to a fake server that writes `response` and then keeps the connection open.
 fn respond_with(response: &str) -> Result<Vec<u8>, VaultError> {
     let home = tempfile::tempdir().unwrap();
     let token_file = home.path().join("token");
@@ -127,6 +129,7 @@ fn respond_with(response: &str) -> Result<Vec<u8>, VaultError> {
     })
 }
 
+/// Covers a redirect, no response, an incomplete body and an oversized one.
 #[test]
 fn a_misbehaving_server_is_unavailable() {
     let too_long = "x".repeat(usize::try_from(MAX_RESPONSE_BYTES).unwrap() + 1);
@@ -143,7 +146,7 @@ fn a_misbehaving_server_is_unavailable() {
     }
 }
 
-/// Keeps everything that libraries log.
+/// A logger that captures every message, including those of dependencies.
 struct LogLines(Mutex<Vec<String>>);
 
 impl log::Log for LogLines {

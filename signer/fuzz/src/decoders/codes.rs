@@ -1,15 +1,18 @@
-//! Joins the texts of QR codes, as an offline signer and its custodian scan them.
+//! Fuzz harness for reassembling animated QR codes (multi-part Uniform Resources), as scanned by an
+//! air-gapped signer and its operator. No input may cause a panic.
 
 use strongroom_transport::codes::{AnimatedQr, Content, Scan};
 use ur::bytewords::{self, Style};
 
-/// The texts of codes, as seeds: one line for each, and the same without their checksums.
+/// Returns two seeds per content type: the codes one per line, and the same codes in the
+/// checksum-free `#` form that `scan` accepts.
 pub fn seeds() -> Vec<Vec<u8>> {
     let data: Vec<u8> = (0..=u8::MAX).collect();
     let mut seeds = Vec::new();
     for content in [Content::Ours, Content::Psbt] {
         let mut codes = AnimatedQr::new(content, &data).unwrap();
-        // Without the first code, the scanner needs those that combine several parts.
+        // Skipping the first code forces the scanner to use the fountain codes that mix several
+        // parts.
         let texts: Vec<_> = (0..8).map(|_| codes.next_text().unwrap()).skip(1).collect();
         seeds.push(texts.join("\n").into_bytes());
         let unchecked = texts.iter().map(|text| {
@@ -22,8 +25,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Scans each line. If there is a `#`, empty lines separate the codes, and the bytes after each
-/// first `#` get their checksum here, because a fuzzer can't guess it.
+/// Feeds each line to the scanner, and returns whether a message was completed.
+///
+/// A fuzzer can't guess checksums, so a code may also be given as a header, `#` and raw bytes up to
+/// the next empty line. Those bytes are encoded and checksummed here.
 pub(super) fn scan(bytes: &[u8]) -> bool {
     let mut texts = Vec::new();
     let mut rest = bytes;

@@ -1,5 +1,6 @@
-//! Decodes messages of threshold ECDSA and checks that each has one encoding. [`super::rounds`]
-//! processes them.
+//! Fuzz harness for the wire format of threshold ECDSA (DKLs23): only the canonical encoding of a
+//! message or share may decode. Also provides the structure-aware mutator that [`super::rounds`]
+//! uses to fuzz the protocol itself.
 
 use dkls23_secp256k1::{
     Party, PublicKeyPackage,
@@ -18,9 +19,10 @@ use strongroom_signer::threshold::RoundError;
 #[path = "../../../src/dkls/wire.rs"]
 mod wire;
 
-/// The participant whose messages these are. Only this number can be in an error.
+/// The claimed sender. A decoding error must blame this participant and no other.
 const SENDER: u16 = 7;
 
+/// Returns whether `bytes` decode as a `T`. If they do, the value must re-encode to the same bytes.
 fn accepts<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     match wire::decode::<T>(bytes, SENDER) {
         Ok(value) => {
@@ -35,6 +37,7 @@ fn accepts<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     }
 }
 
+/// Tries the input as every message type and as a stored share.
 pub(super) fn read(bytes: &[u8]) -> bool {
     [
         accepts::<wire::Contribution>(bytes),
@@ -50,8 +53,8 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     .contains(&true)
 }
 
-/// Changes one field of a message, so that it still decodes and reaches the protocol's checks.
-/// `change` consists of an operation, its operand and the path to the field.
+/// Mutates one field of a message, so that it still decodes and reaches the protocol's checks.
+/// `change` is an operation byte, an operand byte, and the path to the field.
 pub(super) fn with_changed_field(message: &[u8], change: &[u8]) -> Option<Vec<u8>> {
     changed::<wire::Round3Message>(message, change)
         .or_else(|| changed::<Vec<TransmitPhase1to2>>(message, change))
@@ -62,16 +65,17 @@ pub(super) fn with_changed_field(message: &[u8], change: &[u8]) -> Option<Vec<u8
         .or_else(|| changed::<wire::Round1Message>(message, change))
 }
 
+/// Decodes `message` as a `T`, mutates it as a JSON tree, and re-encodes it.
 fn changed<T: Serialize + DeserializeOwned>(message: &[u8], change: &[u8]) -> Option<Vec<u8>> {
     let [how, operand, path @ ..] = change else { return None };
     let mut tree = serde_json::to_value(wire::decode::<T>(message, SENDER).ok()?).unwrap();
     change_field(field_at(&mut tree, path), *how, *operand);
-    // Some types borrow their text, which only works with JSON as bytes.
+    // Some types borrow their strings, so they deserialize from JSON bytes but not from a `Value`.
     let changed: T = serde_json::from_slice(&serde_json::to_vec(&tree).unwrap()).ok()?;
     wire::encode(&changed).ok()
 }
 
-/// Each byte of the path selects a field of a struct or an element of a list.
+/// Walks the tree. Each byte of `path` selects a struct field or a list element, wrapping around.
 fn field_at<'a>(tree: &'a mut Value, path: &[u8]) -> &'a mut Value {
     let Some((step, rest)) = path.split_first() else { return tree };
     let step = usize::from(*step);
@@ -85,7 +89,7 @@ fn field_at<'a>(tree: &'a mut Value, path: &[u8]) -> &'a mut Value {
     }
 }
 
-/// Scalars and points are strings of hexadecimal digits.
+/// Applies the mutation selected by `how` and the field's type. Scalars and points are hex strings.
 fn change_field(field: &mut Value, how: u8, operand: u8) {
     let index = usize::from(operand);
     match (field, how % 4) {
@@ -96,7 +100,7 @@ fn change_field(field: &mut Value, how: u8, operand: u8) {
         // The scalar 0 and the two encodings of the point at infinity.
         (Value::String(digits), 0) => *digits = "0".repeat(digits.len()),
         (Value::String(digits), 1) => "00".clone_into(digits),
-        // Another scalar or point. The first byte of a point is its sign.
+        // A different scalar or point. A point's first byte encodes the parity of its y coordinate.
         (Value::String(digits), 2) => {
             *digits = format!("{operand:02X}{}", digits.get(2..).unwrap_or(""));
         }

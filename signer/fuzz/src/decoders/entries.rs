@@ -1,5 +1,7 @@
-//! Decodes a log entry with its payload and checks that each has one encoding. Also decides its
-//! command in a recorded log, and reads snapshots of a signer's state.
+//! Fuzz harnesses for event log entries and for a signer's state snapshots.
+//!
+//! An entry and its payload must decode only from their canonical encoding. The entry's command is
+//! then run through `decide` against a state from a recorded log, which must not panic.
 
 use std::sync::LazyLock;
 
@@ -7,7 +9,7 @@ use strongroom_domain::{RecordedEntry, SignerId, State, decide};
 use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
 use strongroom_signer::follower::{Follower, JournalState, ReplayedState, TrustAnchor};
 
-/// The log from which the seeds of `entry` were taken.
+/// The recorded log from which the `entry` target's seeds were taken.
 const LOG: &str = include_str!("../../../tests/life/log.jsonl");
 
 /// The state before each entry of [`LOG`], and after the last one.
@@ -30,7 +32,7 @@ fn recorded_log() -> Vec<RecordedEntry> {
     lines.chunks(2).map(read).collect()
 }
 
-/// Reads two lines: the entry and its payload.
+/// The input is two lines: an entry and its payload.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let mut lines = bytes.splitn(2, |byte| *byte == b'\n');
     let (Some(line), Some(payload)) = (lines.next(), lines.next()) else { return false };
@@ -39,19 +41,19 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     assert_eq!(entry.encode().unwrap(), line);
     let Ok(read) = RecordedEntry::read(&entry, leaf_hash(line), payload) else { return false };
     assert_eq!(RecordedEntry::payload(&read.command, &read.events).unwrap(), payload);
-    // Signers decide every command again, so none may make them panic. An empty state would refuse
-    // nearly all of them at the first rule.
+    // Signers re-run `decide` on every command, so no command may make it panic. Use a realistic
+    // state, because an empty one would refuse nearly every command at the first check.
     let index = usize::try_from(entry.position.get() - 1).unwrap() % STATES.len();
     let _ = decide(&STATES[index], read.command, read.time);
     true
 }
 
-/// A signer parses its snapshot before it has compared the hash, so the bytes can be any.
+/// A signer parses its snapshot before checking the hash, so the parser must tolerate any input.
 pub(super) fn snapshot(bytes: &[u8]) -> bool {
     serde_json::from_reader::<_, ReplayedState>(bytes).is_ok()
 }
 
-/// The content of a snapshot after [`LOG`], as a seed.
+/// Returns a seed: the snapshot of a signer that has replayed the recorded log.
 pub fn snapshot_seed() -> Vec<u8> {
     let log = recorded_log();
     let copy = tempfile::NamedTempFile::new().unwrap();

@@ -1,4 +1,5 @@
-//! Decrypts files and checks that only the original opens, and only with its own context.
+//! Fuzz harness for the envelope encryption of a signer's files. Only the original ciphertext may
+//! decrypt, and only under the context string that it was sealed with.
 
 use std::sync::LazyLock;
 
@@ -19,7 +20,8 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
     Fixture { sealer, sealed }
 });
 
-/// If the first byte is even, the rest is a file. If it is odd, the rest changes a valid file.
+/// If the first byte is even, the rest is the file. If it is odd, the rest is a patch to a valid
+/// file.
 pub(super) fn open(bytes: &[u8]) -> bool {
     let Some((how, rest)) = bytes.split_first() else { return false };
     let Fixture { sealer, sealed } = &*FIXTURE;

@@ -1,9 +1,9 @@
-//! Splits a stream into frames and checks that encoding them returns the same bytes, whatever
-//! pieces the stream arrives in.
+//! Fuzz harness for the framing between server and signer. However the stream is chunked, the
+//! decoded frames plus the buffered remainder must re-encode to the input.
 
 use strongroom_transport::{Frame, FrameDecoder, MAX_BODY, encode};
 
-/// The first byte is the length of the pieces, minus one.
+/// The first byte is the chunk size minus one, and the rest is the stream.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((piece, bytes)) = bytes.split_first() else { return false };
     let mut inbox = FrameDecoder::default();

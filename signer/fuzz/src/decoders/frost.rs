@@ -1,5 +1,5 @@
-//! Combines FROST commitments and partial signatures, and checks that nobody is blamed except a
-//! participant.
+//! Fuzz harness for aggregating FROST commitments and partial signatures, as the server does.
+//! Fuzzed input must never yield a valid signature, and only a session participant may be blamed.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -19,13 +19,14 @@ const COMMITMENTS: usize = 71;
 /// The length of a partial signature, in bytes.
 const PARTIAL_SIGNATURE: usize = 32;
 
+/// The fixture's group public key and public key package.
 static PUBLIC: LazyLock<(Vec<u8>, Vec<u8>)> = LazyLock::new(rounds::public);
 
-/// Commitments and partial signatures of the fixture's participants.
+/// Returns one seed per input layout of `read`, built from real commitments and partial signatures.
 pub fn seeds() -> Vec<Vec<u8>> {
     let message_of = |name: &str| {
         let kind = rounds::KINDS.iter().find(|kind| kind.name == name).unwrap();
-        // A length (u32) precedes it.
+        // Strip the `u32` length prefix.
         rounds::message(kind)[4..].to_vec()
     };
     let commitment = message_of("frost signing 1");
@@ -39,7 +40,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// The first byte selects how the rest is read: as one commitment, as two commitments and one
-/// partial signature, or as two of each.
+/// partial signature, or as two of each. Returns whether the input was well formed.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((how, rest)) = bytes.split_first() else { return false };
     let length = if how % 3 == 0 { rest.len() } else { COMMITMENTS };
@@ -62,7 +63,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     let (key, package) = &*PUBLIC;
     let public = PublicKey { protocol: Protocol::FrostSecp256k1Tr, key, package };
     match combine(public, &payloads, &[commitments, shares]) {
-        Ok(_) => panic!("a signature that nobody made"),
+        Ok(_) => panic!("fuzzed input produced a valid signature"),
         Err(CombineError::Culprit { participant, reason }) => {
             assert!((1..=2).contains(&participant));
             !reason.contains("malformed")

@@ -1,4 +1,5 @@
-//! Decodes requests, responses and certificates from JSON, and checks that encoding them loses nothing.
+//! Fuzz harnesses for the JSON messages between server and signer: requests, responses and rollback
+//! certificates. Any value that decodes must survive a round trip.
 
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::{
@@ -30,7 +31,8 @@ pub(super) fn response(bytes: &[u8]) -> bool {
     round_trips::<SignerResponse>(bytes)
 }
 
-/// A quorum's certificate that the log continues from an earlier entry.
+/// Decodes a rollback certificate: a quorum's authorization to continue the log from an earlier
+/// entry.
 pub(super) fn certificate(bytes: &[u8]) -> bool {
     round_trips::<LogRolledBack>(bytes)
 }

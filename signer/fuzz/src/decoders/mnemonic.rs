@@ -1,4 +1,5 @@
-//! Parses the words of a backup's shard and checks that each shard has one spelling.
+//! Fuzz harness for the BIP 39 mnemonic of a backup shard. A parsed mnemonic must survive a round
+//! trip, and only the original shard may verify against the backup's commitment.
 
 use std::sync::LazyLock;
 
@@ -8,11 +9,12 @@ use strongroom_signer::backup::{BackupShards, Split, check, rebuild, split};
 
 const PROTOCOL: Protocol = Protocol::FrostSecp256k1Tr;
 
+/// A valid 2-of-3 backup.
 static SPLIT: LazyLock<Split> =
     LazyLock::new(|| split(PROTOCOL, &Secret::new(vec![7; 32]), 3, 2).unwrap());
 
-/// If the first byte is below 32, the rest changes the words of a valid shard. Otherwise all bytes
-/// are the text.
+/// If the first byte is below 32, the rest is a patch to a valid shard's mnemonic. Otherwise the
+/// whole input is the mnemonic.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((how, rest)) = bytes.split_first() else { return false };
     let right = SPLIT.shards[0].to_text();

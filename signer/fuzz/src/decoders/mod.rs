@@ -1,7 +1,8 @@
-//! One function for each decoder. It panics if a rule is broken, and returns whether the decoder
-//! accepted the bytes. `cargo test` calls them with seeds that are changed at random
-//! (`signer/tests/decoders`), and libFuzzer with whatever it finds (`fuzz_targets`). Private
-//! decoders are included by their path.
+//! One fuzz harness per decoder. A harness panics if an invariant is violated, and otherwise
+//! returns whether the decoder accepted the input.
+//!
+//! Two drivers call them: libFuzzer (`fuzz_targets`), and `cargo test` with randomly mutated seeds
+//! (`signer/tests/decoders`). Decoders that are private to the signer are included with `#[path]`.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,10 +26,10 @@ mod rounds;
 mod texts;
 mod transactions;
 
-/// Returns whether the bytes were accepted.
+/// A fuzz harness. Returns whether the input was accepted.
 pub type Decoder = fn(&[u8]) -> bool;
 
-/// The decoders by the name of their fuzz target. The names of its seeds begin with it.
+/// All harnesses, by the name of their fuzz target. The names of a target's seeds start with it.
 pub const ALL: &[(&str, Decoder)] = &[
     ("frame", frames::read),
     ("request", messages::request),
@@ -52,10 +53,10 @@ pub const ALL: &[(&str, Decoder)] = &[
     ("mnemonic", mnemonic::read),
 ];
 
-/// Returns the decoder with this name.
+/// Returns the harness of the named fuzz target.
 ///
 /// # Panics
-/// If there is none.
+/// If no target has this name.
 pub fn decoder(name: &str) -> Decoder {
     ALL.iter().find(|(candidate, _)| *candidate == name).expect("a decoder of this name").1
 }
@@ -66,8 +67,8 @@ pub use frost::seeds as frost_seeds;
 pub use private_messages::seal as seal_private_message;
 pub use rounds::{KINDS as ROUNDS, message as message_of_round, packages as public_packages};
 
-/// Changes a message as `patch` says. It consists of a position (3 bytes), an operation (overwrite,
-/// insert, truncate, repeat the rest or flip bits) and the bytes for it.
+/// Applies a fuzzer-chosen patch to a valid message. `patch` is an offset (3 bytes), an operation
+/// (overwrite, insert, truncate, repeat the tail or flip bits), and the operation's bytes.
 fn patched(message: &[u8], patch: &[u8]) -> Vec<u8> {
     let [high, middle, low, how, rest @ ..] = patch else { return message.to_vec() };
     let mut bytes = message.to_vec();

@@ -1,5 +1,6 @@
-//! Decodes public key packages and public keys and checks that each has one encoding. A public key
-//! package has the public data of an MPC key: the public key, and a point for each share.
+//! Fuzz harness for public keys and public key packages. A package is the public data of an MPC
+//! key: the group public key and each share's public point. Packages and group keys must decode
+//! only from their canonical encoding.
 
 use strongroom_chains::{
     DevicePublicKey,
@@ -9,6 +10,7 @@ use strongroom_chains::{
 use strongroom_domain::{Bytes, key::Protocol};
 use strongroom_signer::dkls::DklsPublic;
 
+/// Tries the input as each kind of package and key, and returns whether any accepted it.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let mut taken = false;
     if let Ok(public) = read_package::<Taproot>(bytes) {

@@ -1,13 +1,14 @@
-//! Decrypts messages between signers and checks that only the original opens, and only with its own
-//! context, which says what it is for.
+//! Fuzz harness for the encrypted messages between signers. Only the original plaintext may come
+//! out, and only under its own context (protocol, session, round, sender and receiver).
 
 use strongroom_secrets::Secret;
 use strongroom_signer::sealing::{MessageContext, SealingKey, SealingPublic};
 use uuid::Uuid;
 
-/// The plain text of the seeds.
+/// The plaintext of the seeds.
 const MESSAGE: &[u8] = b"a share of a key";
 
+/// Returns the fixed keys of the sender and the receiver.
 fn keys() -> [SealingKey; 2] {
     [[1; 32], [2; 32]].map(|bytes| SealingKey::from_bytes(&bytes).unwrap())
 }
@@ -22,12 +23,13 @@ fn context() -> MessageContext<'static> {
     }
 }
 
-/// A message that opens, as a seed.
+/// Returns a seed: a valid ciphertext.
 pub fn seal() -> Vec<u8> {
     let [from, to] = keys();
     from.seal(&to.public(), &context(), &Secret::new(MESSAGE.to_vec())).unwrap()
 }
 
+/// Tries the input as a public sealing key and as a ciphertext. Returns whether it decrypted.
 pub(super) fn open(bytes: &[u8]) -> bool {
     let [from, to] = keys();
     if let Ok(public) = SealingPublic::from_bytes(bytes) {

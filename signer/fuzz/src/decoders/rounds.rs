@@ -1,9 +1,10 @@
-//! Delivers every kind of message to a real participant or server, after changing it. The receiver
-//! accepts or refuses it, never panics, and blames nobody but the sender.
+//! Fuzz harness for the threshold protocols. Tampers with each kind of message and delivers it to a
+//! real participant, or to the server's aggregation. The receiver may accept or reject it, but must
+//! never panic or blame any party but the sender.
 //!
-//! The changed message is always from participant 2. Everybody is honest until its round, and then
-//! only its receiver continues. In the names of messages, a *refresh* gives all participants new shares,
-//! and a *repair* gives one to a participant that joins.
+//! The tampered message always comes from participant 2. All parties are honest up to that round,
+//! and then only the receiver continues. In the names of message kinds, a *ceremony* is a DKG, a
+//! *refresh* gives all participants new shares, and a *repair* gives one to a joining participant.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +26,7 @@ use strongroom_signer::{
     },
 };
 
-/// A receiver that waits for participant 2's message. Everything before that has been computed.
+/// A receiver that has completed all earlier rounds and is waiting for participant 2's message.
 pub struct PreparedReceiver {
     /// The message that an honest participant 2 sends.
     honest: Vec<u8>,
@@ -34,8 +35,10 @@ pub struct PreparedReceiver {
 }
 
 impl PreparedReceiver {
-    /// Delivers a message. The first byte of `change` selects what the rest is: the whole message,
-    /// a change of the honest one's bytes, or a change of one of its fields.
+    /// Delivers a tampered message and returns whether it was accepted.
+    ///
+    /// The first byte of `change` selects the meaning of the rest: a whole message, a byte-level
+    /// patch to the honest message, or a mutation of one of its fields.
     pub fn deliver(self, change: &[u8]) -> bool {
         let Some((how, rest)) = change.split_first() else { return false };
         let message = match how % 3 {
@@ -61,6 +64,7 @@ impl Kind {
     }
 }
 
+/// Identifies participant 2's message within a protocol run.
 #[derive(Clone, Copy)]
 struct Place {
     round: usize,
@@ -76,6 +80,7 @@ const fn private(round: usize) -> Place {
     Place { round, private: true, receiver: 1 }
 }
 
+/// Redirects the message to participant 3, the one that joins.
 const fn to_joiner(place: Place) -> Place {
     Place { receiver: 3, ..place }
 }
@@ -84,6 +89,7 @@ const fn kind(name: &'static str, prepare: fn(Place) -> PreparedReceiver, place:
     Kind { name, prepare, place }
 }
 
+/// Every kind of message that is fuzzed. An input's first byte indexes this list.
 pub const KINDS: &[Kind] = &[
     kind("frost ceremony 1", taproot_generation, broadcast(1)),
     kind("frost ceremony 2", taproot_generation, private(2)),
@@ -117,10 +123,10 @@ pub(super) fn deliver(bytes: &[u8]) -> bool {
     KINDS[usize::from(*which) % KINDS.len()].prepare().deliver(change)
 }
 
-/// Returns an unchanged message of this kind, as a seed. Each is made once, because ECDSA's ceremonies take long.
+/// Returns a seed: the honest message of this kind. Cached, because ECDSA ceremonies are slow.
 ///
 /// # Panics
-/// If its receiver refuses it.
+/// If the receiver rejects the honest message.
 pub fn message(kind: &Kind) -> Vec<u8> {
     static MADE: Mutex<BTreeMap<&str, Vec<u8>>> = Mutex::new(BTreeMap::new());
     let make = || {
@@ -131,17 +137,21 @@ pub fn message(kind: &Kind) -> Vec<u8> {
     MADE.lock().unwrap().entry(kind.name).or_insert_with(make).clone()
 }
 
+/// The initial state and outgoing messages of participants 1, 2, and so on.
 type Started = Vec<(Box<dyn Round>, RoundOutput)>;
 
-/// How a run ended.
+/// The result of [`run`].
 enum Ended {
+    /// A DKG or refresh completed with these shares.
     Shares(Vec<Arc<dyn KeyShare>>),
-    /// The broadcasts of all rounds.
+    /// A signing session completed. Holds each round's broadcasts, ending with the partial
+    /// signatures.
     Signed(Vec<ByParticipant<Vec<u8>>>),
+    /// The run stopped at the target message.
     Waiting(PreparedReceiver),
 }
 
-/// Runs all participants up to the message's round. Without a place, runs them to the end.
+/// Runs all participants honestly up to the target's round, or to completion if there is no target.
 fn run(started: Started, place: Option<Place>) -> Ended {
     let mut participants: BTreeMap<u16, (Box<dyn Round>, RoundOutput)> =
         (1..).zip(started).collect();
@@ -187,6 +197,7 @@ fn run(started: Started, place: Option<Place>) -> Ended {
     unreachable!()
 }
 
+/// Completes a participant's round, passing it the broadcasts only if it expects any.
 fn finish(
     receiver: Box<dyn Round>,
     broadcasts: &ByParticipant<Vec<u8>>,
@@ -198,6 +209,7 @@ fn finish(
     receiver.finish(&RoundInput { broadcasts, private_messages })
 }
 
+/// Captures a receiver and its inputs, so that participant 2's message can be substituted later.
 fn delivery(
     receiver: Box<dyn Round>,
     place: Place,
@@ -249,7 +261,7 @@ fn dkls_generation(place: Place) -> PreparedReceiver {
     run_until(started_ceremony(&Dkls23, 2), place)
 }
 
-/// Runs an honest ceremony.
+/// Runs an honest DKG and returns the shares.
 fn shares(protocol: &dyn ThresholdProtocol, count: u16) -> Vec<Arc<dyn KeyShare>> {
     match run(started_ceremony(protocol, count), None) {
         Ended::Shares(shares) => shares,
@@ -261,18 +273,19 @@ static FROST: LazyLock<Vec<Arc<dyn KeyShare>>> = LazyLock::new(|| shares(&TAPROO
 static ED: LazyLock<Vec<Arc<dyn KeyShare>>> = LazyLock::new(|| shares(&ED25519, 2));
 static DKLS: LazyLock<Vec<Arc<dyn KeyShare>>> = LazyLock::new(|| shares(&Dkls23, 2));
 
-/// The fixture's Taproot key and its public key package.
+/// Returns the fixture's Taproot public key and its public key package.
 pub(super) fn public() -> (Vec<u8>, Vec<u8>) {
     (FROST[0].public_key(), FROST[0].public_key_package())
 }
 
-/// Public key packages and public keys, as seeds.
+/// Returns seeds for the `package` target: public key packages and public keys.
 pub fn packages() -> Vec<Vec<u8>> {
     let (key, package) = public();
     vec![package, key, DKLS[0].public_key_package(), ED[0].public_key()]
 }
 
-/// The last messages are partial signatures, which the server combines.
+/// Prepares a receiver in a signing session. In the last round the messages are partial signatures,
+/// so the receiver is the server's `combine` instead of a participant.
 fn signing(
     protocol: Protocol,
     shares: &[Arc<dyn KeyShare>],
@@ -317,7 +330,8 @@ fn dkls_signing(place: Place) -> PreparedReceiver {
     signing(Protocol::Dkls23Secp256k1, &DKLS, None, place)
 }
 
-/// Participants after those with a share in `held` join the key.
+/// Prepares a receiver in a refresh among `count` participants. If `held` has fewer shares than
+/// that, the last participant joins through a repair, with participants 1 and 2 as helpers.
 fn change(
     protocol: &dyn ThresholdProtocol,
     held: &[Arc<dyn KeyShare>],

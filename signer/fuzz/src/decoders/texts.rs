@@ -1,4 +1,6 @@
-//! Parses descriptors, key expressions, addresses, pins and functions, and checks that writing them loses nothing.
+//! Fuzz harness for string parsers: descriptors, key expressions, signer IDs, log pins (genesis
+//! hash plus the server's TLS key), proof-of-possession messages, contract functions and addresses.
+//! Accepted values must round-trip, except functions, which must be printable ASCII.
 
 use strongroom_chains::{
     bitcoin::multisig::{Descriptor, KeyExpression},

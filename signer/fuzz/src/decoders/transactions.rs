@@ -1,4 +1,6 @@
-//! Decodes unsigned, offered and signed transactions and checks that each has one encoding.
+//! Fuzz harnesses for the transaction decoders of Bitcoin-family and EVM networks: unsigned
+//! transactions, PSBTs and signed transactions. Results bound to `_` are computed only to check
+//! that the accessors don't panic.
 
 use std::sync::LazyLock;
 
@@ -11,7 +13,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::Network;
 
-/// Unsigned transactions as the log contains them.
+/// Decodes an unsigned transaction as the log stores it. It must re-encode to the same bytes.
 pub(super) fn unsigned(bytes: &[u8]) -> bool {
     let mut taken = false;
     for network in Network::ALL {
@@ -37,13 +39,13 @@ pub(super) fn unsigned(bytes: &[u8]) -> bool {
     taken
 }
 
-/// The wallets of the seeds.
+/// The multisig wallets that the seeds belong to.
 static DESCRIPTORS: LazyLock<Vec<Descriptor>> = LazyLock::new(|| {
     let texts = include_str!("../descriptors.txt");
     texts.lines().map(|line| Descriptor::import(line).unwrap()).collect()
 });
 
-/// A PSBT from a cosigner's device or another wallet.
+/// Decodes a PSBT from a cosigner's device or another wallet.
 pub(super) fn offered(bytes: &[u8]) -> bool {
     let mut taken = false;
     for descriptor in &*DESCRIPTORS {
@@ -52,7 +54,7 @@ pub(super) fn offered(bytes: &[u8]) -> bool {
             let Ok(read) = PartlySigned::read(chain, descriptor, bytes) else { continue };
             assert_eq!(read.unsigned.descriptor(), descriptor);
             let _ = (read.unsigned.outputs(), read.unsigned.fee(), read.unsigned.payloads(0));
-            // Our encoding can be read again and contains no signatures.
+            // Our own encoding must round-trip, and must contain no signatures.
             let plain = read.unsigned.to_bytes();
             let again = PartlySigned::read(chain, descriptor, plain.as_slice()).unwrap();
             assert_eq!(again.unsigned, read.unsigned);
@@ -63,7 +65,7 @@ pub(super) fn offered(bytes: &[u8]) -> bool {
     taken
 }
 
-/// Signed transactions as a node returns them.
+/// Decodes a signed transaction as a node returns it. No input may cause a panic.
 pub(super) fn signed(bytes: &[u8]) -> bool {
     let read = |network| {
         let account = ethereum::Chain::for_network(network).ok();

@@ -1,5 +1,8 @@
-//! Tests keys in a PKCS#11 token, with SoftHSM. Each test runs in its own process, because the
-//! library's state belongs to the process.
+//! Tests [`HsmToken`] against SoftHSM, and holds the fixtures for the submodules. *Token* here is
+//! the PKCS#11 term for the HSM partition that stores the keys.
+//!
+//! A PKCS#11 library's state is process-wide, so each test runs in its own process through
+//! [`with_hsm`], which needs the test's name as a string. Keep that string in sync when renaming.
 
 mod faults;
 mod kinds;
@@ -26,11 +29,15 @@ use super::{
     keys, possession_digest,
 };
 
+/// Environment variable with the directory of the token and PIN file. Set only in the child
+/// process.
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";
 const ID: Uuid = Uuid::from_u128(0x0192_f00d);
 
-/// Runs `body` in a child process with a new SoftHSM token. `name` is the calling test's path below
-/// this module.
+/// Runs `body` in a child process with a new SoftHSM token, by re-executing the test binary.
+///
+/// `name` is the calling test's path relative to this module. `body` gets the directory that holds
+/// the token and its PIN file.
 fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
     if let Some(home) = env::var_os(HOME) {
         body(Path::new(&home));
@@ -74,6 +81,7 @@ fn settings(home: &Path) -> HsmConfig {
 }
 
 impl HsmToken {
+    /// Like [`Self::attach`], but fails unless the token is usable.
     fn open(settings: HsmConfig) -> Result<Self, HsmError> {
         match Self::attach(settings)? {
             (hsm, None) => Ok(hsm),
@@ -81,7 +89,8 @@ impl HsmToken {
         }
     }
 
-    /// Logs in as a signer does at its start. Also returns a token that can't be used yet, with the problem.
+    /// Logs in as a signer does at startup. If the token isn't usable yet, still returns it, along
+    /// with the error.
     fn attach(settings: HsmConfig) -> Result<(Self, Option<HsmError>), HsmError> {
         let refused_pin = settings.pin_file.with_file_name("refused-pin");
         let hsm = Self::without_login(settings, refused_pin)?;
@@ -99,11 +108,12 @@ fn open(home: &Path) -> HsmToken {
     HsmToken::open(settings(home)).unwrap()
 }
 
-/// The directory of the only token.
+/// Returns the directory in which SoftHSM stores the only token.
 fn token_directory(home: &Path) -> PathBuf {
     fs::read_dir(home.join("tokens")).unwrap().next().unwrap().unwrap().path()
 }
 
+/// Lists the token's files. The difference across a key generation identifies that key's files.
 fn objects(home: &Path) -> BTreeSet<PathBuf> {
     let entries = fs::read_dir(token_directory(home)).unwrap();
     entries.map(|entry| entry.unwrap().path()).collect()
@@ -113,6 +123,7 @@ fn assert_signs(hsm: &HsmToken, key: &HsmKey) {
     hsm.sign(key, &[9; 32]).unwrap();
 }
 
+/// Passes the live connection to `look`, so that a test can make raw PKCS#11 calls.
 fn with_connection<T>(hsm: &HsmToken, look: impl FnOnce(&Connection) -> T) -> T {
     match &hsm.connection.read().unwrap().state {
         State::Up(connection) => look(connection),
@@ -136,6 +147,8 @@ fn a_private_key_cannot_be_read_from_the_token() {
     });
 }
 
+/// A proof of possession signs a digest derived from the challenge, so a caller can't obtain a
+/// signature over a hash of its choice by passing it as the challenge.
 #[test]
 fn a_proof_of_possession_is_no_signature_of_its_challenge() {
     with_hsm("a_proof_of_possession_is_no_signature_of_its_challenge", |home| {
@@ -154,8 +167,8 @@ fn two_keys_with_one_id_sign_nothing() {
         let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let refusal = hsm.generate(KeyKind::Secp256k1, ID, "other");
         assert!(matches!(refusal, Err(HsmError::KeyExists { id: ID })));
-        // Another tool creates a second key with the same id. The token is opened again, because
-        // the handle is cached.
+        // Another tool creates a second key with the same ID. The token is then reopened, because
+        // the first key's handle is cached.
         let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let id = Attribute::Id(ID.as_bytes().to_vec());
         let curve = Attribute::EcParams(SECP256K1.to_vec());
@@ -170,6 +183,7 @@ fn two_keys_with_one_id_sign_nothing() {
     });
 }
 
+/// Each signature is verified against the expected public key before it is returned.
 #[test]
 fn a_signature_by_another_key_is_not_returned() {
     with_hsm("a_signature_by_another_key_is_not_returned", |home| {
@@ -190,7 +204,7 @@ fn a_key_with_another_keys_public_key_is_refused() {
         hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let other = Uuid::from_u128(2);
         hsm.generate(KeyKind::Secp256k1, other, "l").unwrap();
-        // Another tool replaces this key's public key by the other key's.
+        // Another tool replaces this key's public key object with the other key's.
         let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let public =
             |id| keys::only(&session, id, ObjectClass::PUBLIC_KEY).map_err(|_lapse| "no key");
@@ -221,6 +235,8 @@ fn more_threads_than_sessions_can_sign() {
     });
 }
 
+/// Failed attempts to open a token leave the process free to try again, but only one can be open at
+/// a time.
 #[test]
 fn a_process_opens_one_token_only() {
     with_hsm("a_process_opens_one_token_only", |home| {
@@ -252,7 +268,7 @@ fn a_private_key_without_its_public_key_is_missing() {
         for handle in session.find_objects(&public).unwrap() {
             session.destroy_object(handle).unwrap();
         }
-        // A private key alone does not tell its public key.
+        // The public key can't be read from the private key object alone.
         assert!(matches!(
             hsm.public_key(KeyKind::Secp256k1, ID),
             Err(HsmError::KeyMissing { id: ID })

@@ -1,6 +1,8 @@
-//! Runs threshold protocols in tests, with all participants in one process. Between two rounds, a
-//! test can change the messages on the wire. So it can act as a cheating participant, or as a
-//! server that alters broadcasts.
+//! Test harness that runs a threshold (MPC) protocol with all participants in one process.
+//!
+//! Between rounds, a `tamper` callback may modify the messages in flight. A test can thus play a
+//! malicious participant, or a relaying server that alters broadcasts. Participants are numbered
+//! from 1. A *ceremony* is a run that produces shares: a DKG, a refresh or a reshare.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,11 +20,14 @@ use crate::threshold::{
 };
 
 pub(crate) type Protocol = &'static dyn ThresholdProtocol;
+/// Each participant's key share.
 pub(crate) type Shares = BTreeMap<u16, Arc<dyn KeyShare>>;
+/// The outcome for each participant that finished or failed.
 pub(crate) type Results<T> = BTreeMap<u16, Result<T, RoundError>>;
+/// Each participant's first round, and the messages that it sends in it.
 pub(crate) type Started = BTreeMap<u16, (Box<dyn Round>, RoundOutput)>;
 
-/// What all participants send in a round.
+/// The messages that all participants send in one round.
 #[derive(Default)]
 pub(crate) struct Wire {
     pub(crate) broadcasts: ByParticipant<Vec<u8>>,
@@ -38,6 +43,7 @@ impl Wire {
         }
     }
 
+    /// Returns a deep copy, including the secret messages.
     pub(crate) fn copy(&self) -> Self {
         let copy = |message: &Secret| Secret::new(message.expose().to_vec());
         let messages = self.private_messages.iter().map(|(receiver, messages)| {
@@ -47,7 +53,8 @@ impl Wire {
         Self { broadcasts: self.broadcasts.clone(), private_messages: messages.collect() }
     }
 
-    /// Changes a private message, as only its sender could.
+    /// Modifies a private message. Those are authenticated in production, so this models a
+    /// malicious sender.
     pub(crate) fn forge(&mut self, sender: u16, receiver: u16, change: impl FnOnce(&mut Vec<u8>)) {
         let messages = self.private_messages.get_mut(&receiver).unwrap();
         let mut bytes = messages[&sender].expose().to_vec();
@@ -56,14 +63,16 @@ impl Wire {
     }
 }
 
+/// What a participant holds after a successful run.
 pub(crate) enum Ended {
     Share(Arc<dyn KeyShare>),
     PartialSignatures(Vec<u8>),
 }
 
-/// Runs all participants until the protocol is over for one of them. Before a round's messages are
-/// received, `tamper` gets its number, from 1, and may change them. Returns the broadcasts of each round
-/// too.
+/// Runs rounds until at least one participant finishes or fails. Returns those participants'
+/// outcomes, and the broadcasts of each round.
+///
+/// `tamper` is called with the round number (from 1) before that round's messages are delivered.
 pub(crate) fn run(
     started: Started,
     mut tamper: impl FnMut(usize, &mut Wire),
@@ -106,6 +115,7 @@ pub(crate) fn run(
     (ended, history)
 }
 
+/// Like [`run`], for a ceremony.
 fn new_shares(
     started: Started,
     tamper: impl FnMut(usize, &mut Wire),
@@ -118,13 +128,15 @@ fn new_shares(
     ended.into_iter().map(|(id, result)| (id, result.map(share))).collect()
 }
 
-/// Changes no message, for tests in which everybody is honest.
+/// The `tamper` callback that leaves all messages unchanged.
 pub(crate) fn honest(_: usize, _: &mut Wire) {}
 
+/// Unwraps each participant's result.
 pub(crate) fn successes<T>(results: Results<T>) -> BTreeMap<u16, T> {
     results.into_iter().map(|(id, result)| (id, result.unwrap())).collect()
 }
 
+/// A ceremony plan for participant `own_id`, with no joining participant.
 pub(crate) fn plan(own_id: u16, participants: &[u16], threshold: u16) -> CeremonyPlan {
     let participants = participants.iter().copied().collect();
     let joining = None;
@@ -132,6 +144,7 @@ pub(crate) fn plan(own_id: u16, participants: &[u16], threshold: u16) -> Ceremon
     CeremonyPlan { id: [1; 32], own_id, participants, threshold, joining, helpers }
 }
 
+/// Runs a DKG for a `threshold`-of-`count` key.
 pub(crate) fn generate(
     protocol: Protocol,
     threshold: u16,
@@ -146,7 +159,8 @@ pub(crate) fn generate(
     new_shares(participants.iter().map(start).collect(), tamper)
 }
 
-/// The shares of a key that is made once for all tests, because an ECDSA ceremony takes a second.
+/// Returns the shares of a 2-of-3 key. It is generated once per protocol and shared by all tests,
+/// because an ECDSA DKG takes about a second.
 pub(crate) fn two_of_three(protocol: Protocol) -> Shares {
     static MADE: Mutex<BTreeMap<&str, ByParticipant<Secret>>> = Mutex::new(BTreeMap::new());
     let mut made = MADE.lock().unwrap();
@@ -157,22 +171,25 @@ pub(crate) fn two_of_three(protocol: Protocol) -> Shares {
     stored.iter().map(|(id, bytes)| (*id, protocol.load_share(bytes).unwrap())).collect()
 }
 
-/// Who holds the key after a change, and who gets a share.
+/// Describes a refresh or reshare.
 #[derive(Clone)]
 pub(crate) struct Change {
+    /// The participants afterwards, including the joining one.
     pub(crate) participants: Vec<u16>,
+    /// The participant that has no share yet, or only a secret scalar restored from a backup.
     pub(crate) joining: Option<u16>,
-    /// Empty if the joining participant has a restored scalar.
+    /// The participants that compute a share for the joining one. Empty if its scalar was restored.
     pub(crate) helpers: Vec<u16>,
 }
 
 impl Change {
+    /// Gives new shares to these existing participants, and drops any others.
     pub(crate) fn refresh(participants: impl IntoIterator<Item = u16>) -> Self {
         let participants = participants.into_iter().collect();
         Self { participants, joining: None, helpers: Vec::new() }
     }
 
-    /// The first participants help.
+    /// Adds a joining participant, with the first `threshold` existing ones as its helpers.
     pub(crate) fn joining(mut self, joining: u16, threshold: u16) -> Self {
         self.helpers = self.participants.iter().copied().take(threshold.into()).collect();
         self.joining = Some(joining);
@@ -190,6 +207,7 @@ impl Change {
     }
 }
 
+/// Runs a refresh or reshare of the `old` shares.
 pub(crate) fn change(
     protocol: Protocol,
     threshold: u16,
@@ -206,6 +224,7 @@ pub(crate) fn change(
                 let bytes = share.to_bytes().unwrap();
                 protocol.start_ceremony(CeremonyInput::Share(&bytes), &plan)
             }
+            // Joining without helpers: the old share's scalar stands in for a restored backup.
             Some(share) if change.helpers.is_empty() => {
                 let public_key_package = package.as_slice();
                 let scalar = share.signing_share();
@@ -223,12 +242,14 @@ pub(crate) fn change(
     new_shares(change.participants.iter().map(start).collect(), tamper)
 }
 
+/// A signing session whose ID is the byte `id`, repeated.
 pub(crate) fn session(signers: &[u16], id: u8, payloads: &[SigningPayload]) -> SigningSession {
     let signers = signers.iter().copied().collect();
     SigningSession { id: [id; 32], signers, payloads: payloads.to_vec(), verifies_own_part: true }
 }
 
-/// Runs a signing session. Returns what the server combines, or each signer's error.
+/// Runs a signing session. Returns the broadcasts of each round followed by the partial signatures,
+/// which is the input of [`combined`], or else the errors of the signers that failed.
 pub(crate) fn sign(
     shares: &Shares,
     session: &SigningSession,
@@ -249,7 +270,7 @@ pub(crate) fn sign(
     if errors.is_empty() { Ok(history) } else { Err(errors) }
 }
 
-/// The signatures that the server makes of a session.
+/// Combines a session's messages into signatures, as the server does.
 pub(crate) fn combined(
     protocol: Protocol,
     shares: &Shares,
@@ -263,6 +284,7 @@ pub(crate) fn combined(
     combine(public, &session.payloads, broadcasts)
 }
 
+/// The name under which a participant stores its share of a fixed test key.
 pub(crate) fn name(participant: u16, epoch: u32) -> ShareName {
     ShareName { key: Uuid::from_u128(1), signer: Uuid::from_u128(participant.into()), epoch }
 }

@@ -1,5 +1,8 @@
-//! Tests all threshold protocols with the same cases. To simulate a cheating participant, a test
-//! changes bytes on the wire.
+//! Conformance tests that every threshold (MPC) protocol must pass: DKG, refresh and reshare, share
+//! storage, signing, and the rejection of invalid messages.
+//!
+//! [`harness`] runs all participants in one process. Tests simulate a malicious participant or
+//! server by modifying the messages in flight.
 
 pub(crate) mod harness;
 
@@ -20,6 +23,7 @@ use harness::{
     successes, two_of_three,
 };
 
+/// Two messages, each to be signed with a different child key.
 fn payloads() -> Vec<SigningPayload> {
     let payload = |byte: u8| {
         let path = Some(KeyPath { change: 0, index: byte.into() });
@@ -28,6 +32,7 @@ fn payloads() -> Vec<SigningPayload> {
     vec![payload(1), payload(0xff)]
 }
 
+/// Asserts that these signers produce valid signatures, in the expected number of rounds.
 #[track_caller]
 fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &payloads());
@@ -36,6 +41,7 @@ fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     combined(protocol, shares, &session, &broadcasts).unwrap();
 }
 
+/// Asserts that these signers fail, either during the session or when their results are combined.
 #[track_caller]
 fn never_signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &payloads());
@@ -44,7 +50,8 @@ fn never_signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     }
 }
 
-/// Follows a key from its creation to a share that is restored from a backup.
+/// Takes one key through a DKG, a refresh, the replacement of a participant and a restore from
+/// backup. The public key never changes, and shares of consecutive epochs can't sign together.
 #[test]
 fn a_key_signs_after_every_change_of_its_shares() {
     for protocol in PROTOCOLS.iter().copied() {
@@ -61,12 +68,12 @@ fn a_key_signs_after_every_change_of_its_shares() {
         assert_ne!(second[&1].public_key_package(), package);
         signs(protocol, &second, &[2, 3]);
 
-        // Participant 2 is replaced. The others give the new one a share.
+        // Participant 2 is replaced: the other two compute a share for its successor.
         let replace = Change::refresh([1, 3]).joining(2, 2);
         let third = successes(change(protocol, 2, &second, &replace, honest));
         signs(protocol, &third, &[1, 2]);
 
-        // Participant 3 lost its disk. Officers restored its secret scalar from the backup.
+        // Participant 3 lost its disk, and its secret scalar was restored from the backup.
         let restore = Change { joining: Some(3), ..Change::refresh(1..=3) };
         let fourth = successes(change(protocol, 2, &third, &restore, honest));
         signs(protocol, &fourth, &[2, 3]);
@@ -104,6 +111,8 @@ fn a_3_of_4_key_signs() {
     }
 }
 
+/// The encryption binds a share to its key, signer, epoch and protocol, so copying the file to
+/// another name is useless.
 #[test]
 fn a_stored_share_opens_under_its_own_name_only() {
     for protocol in PROTOCOLS.iter().copied() {
@@ -141,6 +150,8 @@ fn a_stored_share_opens_under_its_own_name_only() {
     }
 }
 
+/// A secret scalar restored from a backup can be verified and stored, but doesn't load as a share:
+/// it has to go through a ceremony first.
 #[test]
 fn a_restored_scalar_is_stored_but_is_not_a_share() {
     for protocol in PROTOCOLS.iter().copied() {
@@ -191,7 +202,7 @@ fn impossible_changes_of_shares_are_refused() {
             protocol.start_ceremony(input, &change.plan(1, threshold)).is_err()
         };
         let refresh = Change::refresh(1..=3);
-        assert!(refused(&refresh, 3, CeremonyInput::Share(&bytes)), "the threshold stays");
+        assert!(refused(&refresh, 3, CeremonyInput::Share(&bytes)), "threshold changed");
         assert!(refused(&Change::refresh([1]), 2, CeremonyInput::Share(&bytes)));
         assert!(refused(&Change::refresh([2, 3]), 2, CeremonyInput::Share(&bytes)));
         assert!(refused(&refresh, 2, CeremonyInput::Joining { public_key_package: &package }));
@@ -221,8 +232,8 @@ fn a_session_with_wrong_signers_or_sizes_is_refused() {
     }
 }
 
-/// A sweep spends hundreds of UTXOs at once. It must not fail, because nothing else can spend them
-/// once the attempt is recorded.
+/// A transaction can spend hundreds of UTXOs at once. Signing it must not fail, because nothing
+/// else can spend them once the attempt is recorded.
 #[test]
 fn a_taproot_transaction_with_500_inputs_is_signed() {
     let protocol: Protocol = &crate::frost::TAPROOT;
@@ -233,7 +244,8 @@ fn a_taproot_transaction_with_500_inputs_is_signed() {
     assert_eq!(combined(protocol, &shares, &session, &broadcasts).unwrap().len(), 500);
 }
 
-/// Every key signs with its children.
+/// Every protocol signs with child keys. All but Taproot also sign with the underived group key
+/// (`path: None`).
 #[test]
 fn only_a_taproot_key_cannot_sign_as_itself() {
     for protocol in PROTOCOLS.iter().copied() {
@@ -273,10 +285,14 @@ fn a_round_needs_messages_from_exactly_its_participants() {
             }
         });
         assert!(matches!(lost[&1], Err(RoundError::WrongSenders)));
+        // A missing message is no evidence against its sender: the relaying server may have dropped
+        // it.
         assert!(lost[&1].as_ref().err().unwrap().culprit().is_none());
     }
 }
 
+/// Each participant receives its own broadcast back, so it detects when the relaying server has
+/// altered it.
 #[test]
 fn an_altered_broadcast_stops_its_sender() {
     for protocol in PROTOCOLS.iter().copied() {
@@ -305,10 +321,12 @@ fn a_wrong_partial_signature_is_refused() {
         let shares = two_of_three(protocol);
         let session = session(&[1, 2], 4, &payloads());
         let correct = sign(&shares, &session, honest).unwrap();
-        // Byte 40 follows the length of a FROST share, and is in the sum *u* of an ECDSA one.
+        // Byte 40 lies after the length prefix of a FROST signature share, and within the sum *u*
+        // of an ECDSA one.
         let mut broadcasts = correct.clone();
         broadcasts.last_mut().unwrap().get_mut(&2).unwrap()[40] ^= 1;
         let error = combined(protocol, &shares, &session, &broadcasts).err().unwrap();
+        // FROST identifies the sender of a bad share. DKLs23 only finds the result invalid.
         if protocol.protocol() == Name::Dkls23Secp256k1 {
             assert!(matches!(error, CombineError::Invalid(_)), "{error}");
         } else {
@@ -341,6 +359,8 @@ fn partial_signatures_count_for_their_own_payload_only() {
     }
 }
 
+/// A server replays the first round of an earlier session. The signers must abort without blaming
+/// one another.
 #[test]
 fn messages_of_another_session_are_refused() {
     for protocol in PROTOCOLS.iter().copied() {

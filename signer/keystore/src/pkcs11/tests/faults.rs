@@ -1,7 +1,8 @@
-//! Causes faults of a token as they happen in the field, and tests that its keys sign afterwards.
-//! SoftHSM keeps a token in a directory, with a file for each object. So a test removes a key by
-//! deleting its files, unplugs the token by renaming the directory, and lets calls hang by locking the
-//! files.
+//! Injects HSM faults seen in production, and tests that signing recovers afterwards.
+//!
+//! SoftHSM stores a token as a directory with one file per object. So a test destroys a key by
+//! deleting its files, unplugs the token by renaming the directory, and makes calls hang by locking
+//! the files.
 
 use std::{
     fs,
@@ -45,7 +46,8 @@ fn a_restored_key_signs_without_a_restart() {
         for path in &files {
             fs::remove_file(path).unwrap();
         }
-        // The library has noticed that the files are gone, and treats the key as destroyed.
+        // `attempt` makes one call without reconnecting. The library notices that the files are
+        // gone, and treats the key as destroyed even after they are back.
         let look = |_: &Connection, session: &_| keys::public_key(session, ID, key.kind());
         assert!(hsm.attempt(&look).is_err());
         for (path, bytes) in files.iter().zip(&whole) {
@@ -88,7 +90,7 @@ fn the_signer_reconnects_after_a_logout_or_finalize() {
         assert_signs(&hsm, &key);
         hsm.module.clone().finalize().unwrap();
         assert_signs(&hsm, &key);
-        // All threads notice the loss at the same time, but only one of them connects again.
+        // All threads notice the lost connection at once, but only one of them reconnects.
         hsm.module.clone().finalize().unwrap();
         thread::scope(|scope| {
             for _ in 0..6 {
@@ -131,6 +133,7 @@ fn a_corrupt_key_does_not_affect_others() {
 /// The user `nobody` on Debian.
 const NOBODY: u32 = 65534;
 
+/// Must run as root, because it re-executes itself as an unprivileged user.
 #[test]
 fn a_token_on_a_full_disk_signs_but_creates_no_key() {
     with_hsm("faults::a_token_on_a_full_disk_signs_but_creates_no_key", |home| {
@@ -140,8 +143,8 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
             let hsm = open(home);
             hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
             drop(hsm);
-            // A read-only directory simulates a full disk. Root ignores file modes, so the rest
-            // runs as another user.
+            // A read-only directory simulates a full disk. Root ignores file modes, so the second
+            // half of the test runs as another user.
             let there = token_directory(home);
             let mut paths: Vec<_> = objects(home).into_iter().collect();
             paths.extend([there.clone(), home.join("tokens"), home.to_owned(), home.join("pin")]);
@@ -149,7 +152,7 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
                 chown(path, Some(NOBODY), Some(NOBODY)).unwrap();
             }
             fs::set_permissions(&there, fs::Permissions::from_mode(0o500)).unwrap();
-            // The other user may be unable to read this program where it is.
+            // That user may not have access to the test binary's original location.
             let copy = home.join("program");
             fs::copy(&program, &copy).unwrap();
             let name = "faults::a_token_on_a_full_disk_signs_but_creates_no_key";
@@ -180,6 +183,7 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
     });
 }
 
+/// Real HSMs lock the PIN after a few failed logins, so a refused PIN must not be retried.
 #[test]
 fn a_refused_pin_is_retried_only_after_its_file_changed() {
     let name = "faults::a_refused_pin_is_retried_only_after_its_file_changed";
@@ -193,15 +197,16 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
 
         let (hsm, problem) = HsmToken::attach(settings(home)).unwrap();
         assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
-        // SoftHSM never locks a PIN. It would accept this one now, so a refusal shows that the
-        // signer didn't try it.
+        // SoftHSM never locks a PIN, so make the refused one valid: a continued refusal then proves
+        // that the signer didn't retry it.
         reset_pin(home, "111111");
         for _ in 0..5 {
             let refusal = hsm.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
             assert!(hsm.probe().is_err());
         }
-        // The new file is readable by others. The signer must not try the refused PIN instead.
+        // The new PIN file is rejected as world-readable. The signer must not fall back to the old
+        // PIN.
         write_pin(home, "222222");
         fs::set_permissions(home.join("pin"), fs::Permissions::from_mode(0o644)).unwrap();
         for _ in 0..5 {
@@ -222,8 +227,8 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
                 scope.spawn(|| assert_signs(&hsm, &key));
             }
         });
-        // The PIN changes while the token is connected. The signer reads the new one when it logs
-        // in again.
+        // The PIN changes while the token is connected. The signer reads the new one at its next
+        // login.
         reset_pin(home, "444444");
         write_pin(home, "444444");
         hsm.module.clone().finalize().unwrap();
@@ -231,29 +236,30 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
     });
 }
 
+/// The refusal is persisted in the `refused-pin` file, so a restart loop can't lock the HSM.
 #[test]
 fn a_refused_pin_is_not_retried_after_a_restart() {
     with_hsm("faults::a_refused_pin_is_not_retried_after_a_restart", |home| {
         write_pin(home, "111111");
         let refusal = HsmToken::open(settings(home)).err();
         assert!(matches!(refusal, Some(HsmError::PinRefused)), "{refusal:?}");
-        // SoftHSM never locks a PIN. It would accept this one now, so a refusal shows that the
-        // signer didn't try it.
+        // SoftHSM never locks a PIN, so make the refused one valid: a continued refusal then proves
+        // that the signer didn't retry it.
         reset_pin(home, "111111");
-        // A file that is created at each start has a new time, but the same PIN.
+        // A PIN file that is recreated at each start has a new mtime but the same PIN.
         write_pin(home, "111111");
         for _ in 0..2 {
             let (hsm, problem) = HsmToken::attach(settings(home)).unwrap();
             assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
             assert!(matches!(hsm.probe(), Err(HsmError::PinRefused)));
         }
-        // The operator has set this PIN in the token, and says so by deleting the file.
+        // The operator confirms that this PIN is now valid by deleting the marker file.
         fs::remove_file(home.join("refused-pin")).unwrap();
         open(home).probe().unwrap();
     });
 }
 
-/// Sets the token's PIN as its security officer.
+/// Sets the token's user PIN, logging in as the PKCS#11 security officer (SO).
 fn reset_pin(home: &Path, pin: &str) {
     let tool = Command::new("pkcs11-tool")
         .args(["--module", "/usr/lib/softhsm/libsofthsm2.so", "--token-label", "strongroom"])
@@ -265,7 +271,7 @@ fn reset_pin(home: &Path, pin: &str) {
     assert!(tool.status.success(), "{}", String::from_utf8_lossy(&tool.stderr));
 }
 
-/// Writes the PIN file with a later modification time. Two writes could otherwise get the same one.
+/// Writes the PIN file and advances its mtime, which two quick writes could otherwise share.
 fn write_pin(home: &Path, pin: &str) {
     let before = fs::metadata(home.join("pin")).unwrap().modified().unwrap();
     let file = fs::File::create(home.join("pin")).unwrap();
@@ -273,7 +279,7 @@ fn write_pin(home: &Path, pin: &str) {
     file.set_modified(before + Duration::from_secs(1)).unwrap();
 }
 
-/// Locks SoftHSM's files, so that every call that reads an object hangs.
+/// A helper process that locks SoftHSM's files, so that every call that reads an object hangs.
 struct Locks(Child);
 
 impl Locks {
@@ -325,7 +331,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
         let made = hsm.run(|hsm| hsm.generate(KeyKind::Secp256k1, ID, "k")).unwrap();
         for _ in 0..2 {
             let locks = Locks::take(home);
-            // There are more callers than sessions, and none of them waits forever.
+            // There are more callers than sessions, yet every caller times out instead of blocking.
             thread::scope(|scope| {
                 for _ in 0..6 {
                     let hsm = &hsm;
@@ -339,7 +345,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
                     });
                 }
             });
-            // From now on calls fail at once.
+            // While those calls hang, new ones fail immediately.
             let key = made.clone();
             let response = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
             let message = response.unwrap_err().to_string();
@@ -350,7 +356,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
                 let key = key.clone();
                 move |hsm| hsm.sign(&key, &[2; 32])
             });
-            // The hanging calls return one after the other. Nothing was restarted.
+            // The hung calls drain one by one, and signing then works again without a restart.
             for _ in 0..200 {
                 if again.is_ok() {
                     break;
@@ -371,7 +377,7 @@ fn only_a_connected_token_describes_itself() {
         // PKCS#11 pads these names with spaces, which a label in the log must not have.
         let description = hsm.description().unwrap();
         assert!(description.starts_with("SoftHSM project SoftHSM v2 firmware 2."), "{description}");
-        // A call that hangs while it reconnects holds this lock.
+        // Simulate a call that hangs while reconnecting, which would hold this lock.
         let _reconnecting = hsm.connection.write().unwrap();
         assert_eq!(hsm.description(), None);
     });
@@ -383,11 +389,11 @@ fn keep_alive_replaces_dead_sessions() {
         let hsm = open(home);
         let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         assert_signs(&hsm, &key);
-        // As if the HSM had closed all sessions and the login while they were idle.
+        // Simulate the HSM closing all idle sessions and logging out.
         hsm.module.clone().finalize().unwrap();
         hsm.keep_alive().unwrap();
         assert_eq!(hsm.connection.read().unwrap().generation, 2);
-        // The signature needed no other connection.
+        // Signing needs no further reconnect, so the connection's generation stays the same.
         assert_signs(&hsm, &key);
         assert_eq!(hsm.connection.read().unwrap().generation, 2);
     });

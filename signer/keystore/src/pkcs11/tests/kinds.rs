@@ -1,4 +1,5 @@
-//! Tests each kind of key: generated in the token, restricted to one purpose, and its signatures.
+//! Tests signing with each [`KeyKind`], and that a key is used only if it was generated inside the
+//! HSM, cannot be exported, and is restricted to signing. The fixtures are in the parent module.
 
 use super::*;
 use crate::pkcs11::keys::decode_point;
@@ -36,7 +37,7 @@ fn every_kind_of_key_signs_and_is_found_after_a_restart() {
     });
 }
 
-/// Generates a key with our template, except for the attributes in `other`.
+/// Generates a key directly through PKCS#11 with our usual attributes, overridden by `other`.
 fn generate_with(hsm: &HsmToken, id: Uuid, other: &[Attribute]) {
     let session = with_connection(hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
     let id = Attribute::Id(id.as_bytes().to_vec());
@@ -79,7 +80,7 @@ fn a_key_with_other_attributes_is_never_used() {
             generate_with(&hsm, id, &[attribute]);
             let message = hsm.public_key(KeyKind::Secp256k1, id).unwrap_err().to_string();
             assert!(message.contains(what), "{message}");
-            // Signing without looking the key up first is refused too.
+            // Signing checks the attributes too, even if the key was never looked up.
             let named = HsmKey { id, public: good.public.clone() };
             let refusal = hsm.sign(&named, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
@@ -88,6 +89,7 @@ fn a_key_with_other_attributes_is_never_used() {
     });
 }
 
+/// An imported key has existed outside the HSM, so it is refused even if it is now non-extractable.
 #[test]
 fn an_imported_key_is_never_used() {
     with_hsm("kinds::an_imported_key_is_never_used", |home| {
@@ -121,6 +123,7 @@ fn an_imported_key_is_never_used() {
     });
 }
 
+/// `CKA_EC_POINT` must be exactly one DER OCTET STRING that holds a point on the expected curve.
 #[test]
 fn only_a_der_octet_string_around_a_point_is_a_public_key() {
     let point = hex::decode("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
@@ -132,7 +135,7 @@ fn only_a_der_octet_string_around_a_point_is_a_public_key() {
     for wrong in [&point[..], &der[..34], &longer, &[0x04], &[], &[0x04, 0]] {
         assert_eq!(read(wrong), None);
     }
-    // The bytes are not a valid key of another kind.
+    // The same bytes must not decode as another kind of key.
     assert_eq!(decode_point(KeyKind::Ed25519, &der), None);
     assert_eq!(decode_point(KeyKind::Rsa2048, &der), None);
     let uncompressed = hex::decode(

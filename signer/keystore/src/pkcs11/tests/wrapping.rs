@@ -1,4 +1,6 @@
-//! Tests that only the same wrapping key and context decrypt a secret.
+//! Tests wrapping keys: AES keys inside the HSM that encrypt a signer's secrets at rest. A secret
+//! must decrypt only with the same key and the same context (associated data). The fixtures are in
+//! the parent module.
 
 use strongroom_secrets::Secret;
 
@@ -18,7 +20,7 @@ fn a_secret_opens_with_its_own_context_only() {
         let sealed = hsm.seal(&key, b"share 1", &secret()).unwrap();
         assert_eq!(sealed.len(), secret().len() + 45);
         assert!(!sealed.windows(8).any(|window| window == &secret().expose()[..8]));
-        assert!(hsm.seal(&key, b"share 1", &secret()).unwrap() != sealed, "a nonce came twice");
+        assert!(hsm.seal(&key, b"share 1", &secret()).unwrap() != sealed, "a nonce was reused");
         drop(hsm);
         let hsm = open(home);
         let key = hsm.wrapping_key("kek").unwrap();
@@ -36,7 +38,7 @@ fn a_secret_opens_with_its_own_context_only() {
         for length in [0, 1, 17, 28, 29, 44, sealed.len() - 1] {
             assert!(hsm.unseal(&key, b"share 1", &sealed[..length]).is_err());
         }
-        // The connection was not renewed, because a changed ciphertext does not mean that the token is faulty.
+        // No reconnect happened: a tampered ciphertext must not be mistaken for an HSM fault.
         assert_eq!(hsm.connection.read().unwrap().generation, 1);
         assert!(hsm.unseal(&key, b"share 1", &sealed).unwrap() == secret());
     });
@@ -69,7 +71,7 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
         session.generate_key(&aes, &template(b"loose", 8, Attribute::Extractable(true))).unwrap();
         let refusal = hsm.wrapping_key("loose");
         assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
-        // Decryption finds the key by its id.
+        // Decryption finds the key by its ID, so the duplicate label doesn't affect it.
         assert!(hsm.unseal(&key, b"", &sealed).unwrap() == secret());
     });
 }
@@ -98,6 +100,7 @@ fn a_destroyed_wrapping_key_opens_nothing() {
         let other = hsm.create_wrapping_key("new").unwrap();
         let sealed = hsm.seal(&key, b"", &secret()).unwrap();
         let kept = hsm.seal(&other, b"", &secret()).unwrap();
+        // Destroying is idempotent, so the request can be retried after a lost response.
         for _asked_again_after_a_lost_response in 0..2 {
             hsm.destroy_wrapping_key("old").unwrap();
         }

@@ -1,5 +1,9 @@
-//! The statement that an approver reads and signs whole. Users who weren't there when the proposal
-//! was made must understand it within a minute.
+//! Renders the approval message for a single proposal: the full text that an approver reads and
+//! signs to cast a vote.
+//!
+//! An approver who took no part in making the proposal must be able to understand it within a
+//! minute. Verifiers render the same text from the log, so any change to the wording invalidates
+//! existing signatures.
 
 use super::{Message, Names, Phrase, ProposalContext, Vote, phrase};
 use crate::{
@@ -8,8 +12,10 @@ use crate::{
     proposal::{Subject, Votes},
 };
 
-/// Returns the statement for a vote. `state` is the log at the time of the vote, because
-/// changes are shown against it.
+/// Returns the approval message for `approver`'s vote on a proposal.
+///
+/// `state` must be the state at the time of the vote, because proposed changes are shown as a diff
+/// against it.
 pub fn approval(
     state: &State,
     context: &ProposalContext,
@@ -41,19 +47,22 @@ pub fn approval(
         .to_string()
 }
 
-/// Returns what an open or approved proposal asks, in the words that its approvers read.
+/// Returns the part of the approval message that describes what an open or approved proposal would
+/// do.
 pub fn question(state: &State, votes: &Votes) -> String {
     let names = Names { labels: &state.labels, last: votes.opened.last_label };
     votes.opened.subject.question().text(state, names).to_string()
 }
 
-/// Returns what follows the approver's id.
+/// Returns the suffix that marks an approver's ID as an auto-approver's, or an empty string for a
+/// human.
 pub(super) fn auto_approver_note(state: &State, approver: UserId) -> &'static str {
     let governance = state.governance.in_force();
     let is_auto_approver = governance.is_ok_and(|governance| governance.is_auto_approver(approver));
     if is_auto_approver { " (an auto-approver)" } else { "" }
 }
 
+/// Describes a proposal's initiator. The server initiates only wallet refills.
 pub(super) fn asked_by(id: UserId) -> Phrase {
     if id == UserId::SERVER {
         return phrase!("the server, because one of our wallets runs low");
@@ -61,6 +70,7 @@ pub(super) fn asked_by(id: UserId) -> Phrase {
     phrase!("user {}", id)
 }
 
+/// Returns one line for each quorum that must approve.
 fn needed_quorums(Quorums(parts): &Quorums) -> Message {
     let mut message = Message::default();
     for (number, Quorum { approvals, group }) in parts.iter().enumerate() {
@@ -70,6 +80,8 @@ fn needed_quorums(Quorums(parts): &Quorums) -> Message {
     message
 }
 
+/// Describes the delay between approval and execution, during which a security officer can
+/// intervene.
 pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
     let verb = if matches!(subject, Subject::PolicyChange(_)) { "veto" } else { "stop" };
     match delay_s {
@@ -81,7 +93,7 @@ pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
     }
 }
 
-/// Formats a time such as `1 d 2 h (93600 s)`.
+/// Formats a duration, such as `1 d 2 h (93600 s)`.
 pub(crate) fn duration(seconds: u64) -> Phrase {
     if seconds < 60 {
         return phrase!("{} s", seconds);

@@ -1,4 +1,9 @@
-//! What price sources, the compliance server, observers and users who vouch for reports sign.
+//! Renders the signed messages by which parties outside the server vouch for facts.
+//!
+//! They are signed by price sources, the compliance server, observers (services that check the log
+//! against their own chain nodes), users who vouch for a report, and clients who prove that they
+//! own an address. The signing party and every verifier render the same text, so any change to the
+//! wording invalidates existing signatures.
 
 use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
@@ -14,8 +19,8 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// What the policy's price source signs with its Ed25519 key. It names no log, because one source
-/// serves many institutions.
+/// Returns the message that the policy's price source signs with its Ed25519 key. It contains no
+/// log ID, because one source serves many institutions.
 pub fn price(quote: &Quote) -> String {
     let Quote { asset, currency, minor_units, at } = quote;
     Message::titled("Strongroom price, version 1")
@@ -25,7 +30,8 @@ pub fn price(quote: &Quote) -> String {
         .to_string()
 }
 
-/// What somebody signs who vouches for a report for auditors. `report` is the SHA-256 of its JSON.
+/// Returns the message that a user signs to vouch for an evidence report for auditors. `report` is
+/// the SHA-256 of the report's JSON.
 pub fn evidence(log: LogId, report: Digest) -> String {
     Message::titled("Strongroom evidence report, version 1")
         .line("I had this report made from the log.")
@@ -34,8 +40,11 @@ pub fn evidence(log: LogId, report: Digest) -> String {
         .to_string()
 }
 
-/// What the compliance server signs with its service account's key. A result of officers has no such text,
-/// because they sign an approval. `state` is the log before the result.
+/// Returns the message that the compliance server signs with its service account key to report a
+/// screening result.
+///
+/// `state` is the state before the result is recorded. Compliance officers don't sign this message:
+/// they approve a proposal instead.
 pub fn screening(state: &State, log: LogId, result: &ScreeningResult) -> String {
     let ScreeningResult { about, check, verdict, record, proof, author } = result;
     let proof = proof.as_ref().map(|proof| match proof {
@@ -66,8 +75,9 @@ fn signed_by(
     Message::default().field("Signed by:", service_account).field("At:", at)
 }
 
-/// What the log says about a payment, besides its id. Otherwise a hostile server could show the compliance server a
-/// harmless payment in a log of its own, and use the result for another one with the same id.
+/// Describes the screened transfer or deposit in full, so that the signature covers more than its
+/// ID. Otherwise a compromised server could show the compliance server a harmless payment in a
+/// forged log, and reuse the result for a different payment with the same ID.
 fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
         state
@@ -102,13 +112,15 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     Some(message)
 }
 
-/// Returns the number and the hash of some addresses, because there can be too many to list.
+/// Summarizes a set of addresses by its size and hash, because it can be too large to list.
 fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
     let lines = Message::default().lines(addresses).to_string();
     phrase!("{}, one a line with SHA-256 {}", addresses.len(), Digest::sha256(lines.as_bytes()))
 }
 
-/// What an observer signs with its service account's key. Each fact comes with the hash of all that the log says about it
+/// Returns the message that an observer signs with its service account key.
+///
+/// `contents` maps each fact to the hash of everything that the log records about it
 /// ([`crate::fact_content`]).
 pub fn attestation(
     log: LogId,
@@ -123,7 +135,8 @@ pub fn attestation(
         .to_string()
 }
 
-/// What a client signs with an address's key, to show that it is their own. It names nobody.
+/// Returns the message that a client signs with an address's key to prove ownership. It identifies
+/// the client only by ID.
 pub fn ownership(
     client: ClientId,
     network: Network,
@@ -140,7 +153,8 @@ pub fn ownership(
         .without_last_line_feed()
 }
 
-/// What the compliance server signs with its service account's key when it has read a list.
+/// Returns the message that the compliance server signs with its service account key after it
+/// imports a sanctions list.
 pub fn list_read(log: LogId, read: &ListRead) -> String {
     let ListRead { list, published, sha256, entries, added, removed, rest, after, signed } = read;
     Message::titled("Strongroom sanctions list, version 1")
@@ -157,7 +171,8 @@ pub fn list_read(log: LogId, read: &ListRead) -> String {
         .to_string()
 }
 
-/// What the compliance server signs with its service account's key when it admits a client by itself.
+/// Returns the message that the compliance server signs with its service account key when it admits
+/// a client without an officer.
 pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
     let ClientStatusSet { client, status, record, author } = set;
     let message = Message::titled("Strongroom client, version 1").field("Client:", client);
@@ -176,7 +191,9 @@ pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
     message.fields("Record:", record).and(author).field("Log:", log).to_string()
 }
 
-/// What the compliance server signs with its service account's key when it has done something with personal data.
+/// Returns the message that the compliance server signs with its service account key to record an
+/// action on personal data: an erasure, a deferred erasure, the destruction of backup keys, or the
+/// sealing of its access log.
 pub fn personal_data(log: LogId, done: &Command) -> String {
     let message = Message::titled("Strongroom personal data, version 1");
     let message = match done {

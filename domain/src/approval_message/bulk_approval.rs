@@ -1,5 +1,8 @@
-//! The statement by which an approver approves several transfers and book transfers together. It has the totals first, then
-//! what all proposals have in common, and then the rest of each one, in the words of its own statement.
+//! Renders the message for a bulk approval, in which one signature approves several transfers and
+//! book transfers.
+//!
+//! The message starts with the totals, continues with the lines that all proposals share, and ends
+//! with each proposal's remaining lines, worded as in its individual approval message.
 
 use super::{
     Message, Names, Phrase, ProposalContext,
@@ -11,11 +14,12 @@ use crate::{
     proposal::{Opened, Subject},
 };
 
-/// The lines of a proposal's own statement that are left out, because they warn of nothing. The hash of the entry that
-/// opened the proposal still covers them. `Unusual:` says that nothing is unusual, and warnings begin with `UNUSUAL:`.
+/// Prefixes of the lines that are omitted from each proposal, because they contain no warning. The
+/// hash of the entry that opened the proposal still covers them. `Unusual:` reports that nothing is
+/// unusual, whereas warnings start with `UNUSUAL:`.
 const LEFT_OUT: [&str; 4] = ["Invoice text:", "Transfer:", "Rules passed:", "Unusual:"];
 
-/// The lines that are written only once, if they are the same for all proposals.
+/// Prefixes of the lines that appear only once if they are identical in all proposals.
 const MAY_BE_SHARED: [&str; 11] = [
     "Token:",
     "On:",
@@ -30,14 +34,17 @@ const MAY_BE_SHARED: [&str; 11] = [
     "Time lock:",
 ];
 
-/// One of the proposals that are approved in bulk.
+/// One of the proposals in a bulk approval.
 #[derive(Clone, Copy, Debug)]
 pub struct ListedProposal<'a> {
+    /// Identifies the proposal and the entry that opened it.
     pub context: ProposalContext,
+    /// The event that opened the proposal, with its subject and quorums.
     pub opened: &'a Opened,
 }
 
-/// Returns the statement that approves all these proposals. `state` is the log at the time of the vote.
+/// Returns the message that `approver` signs to approve every proposal in `list`. `state` must be
+/// the state at the time of the vote.
 pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserId) -> String {
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);
@@ -74,7 +81,7 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
     message.to_string()
 }
 
-/// Returns all lines about one proposal.
+/// Returns all lines about one proposal, before shared and omitted lines are removed.
 fn describe(state: &State, opened: &Opened) -> Message {
     let names = Names { labels: &state.labels, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
@@ -86,6 +93,7 @@ fn describe(state: &State, opened: &Opened) -> Message {
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
 }
 
+/// Returns the lines in [`MAY_BE_SHARED`] that every description contains.
 fn shared_lines(descriptions: &[Message]) -> Vec<&Phrase> {
     let Some((first, others)) = descriptions.split_first() else { return Vec::new() };
     let is_shared = |line: &&Phrase| {
@@ -95,7 +103,7 @@ fn shared_lines(descriptions: &[Message]) -> Vec<&Phrase> {
     first.as_lines().iter().filter(is_shared).collect()
 }
 
-/// Returns a line for each asset that is paid, that fees can cost, and that is booked.
+/// Returns the totals per asset: payments, max fees and book transfers.
 fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
     let mut paid = AssetAmounts::new();
     let mut fees = AssetAmounts::new();
@@ -122,7 +130,8 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
         .fields("Books in all:", booked.into_iter().map(total))
 }
 
-/// Returns a line that points to the payments with a warning, so that nobody overlooks one in a long list.
+/// Returns a line with the numbers of the transfers that carry a warning, so that the approver
+/// doesn't miss one in a long list.
 fn unusual_numbers(list: &[ListedProposal<'_>]) -> Message {
     let mut numbers = Vec::new();
     for (listed, number) in list.iter().zip(1_usize..) {

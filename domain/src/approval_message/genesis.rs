@@ -1,4 +1,8 @@
-//! What approvers sign to initialize a log, or to let it go on from an earlier entry.
+//! Renders the messages that approvers sign to initialize a log or to roll it back.
+//!
+//! The *genesis* entry is the log's first, and sets the initial governance configuration and
+//! policy. A *rollback* is a quorum's decision to continue the log from an earlier entry after
+//! later ones were lost.
 
 use super::{
     Message,
@@ -10,7 +14,8 @@ use crate::{
     governance::{ActiveGovernance, Enrollment, GovernanceConfig, Rollback, SignerConnectivity},
 };
 
-/// What every approver signs to initialize a log: the whole of its first governance and policy.
+/// Returns the message that every initial approver signs to initialize a log. It lists the entire
+/// governance configuration and policy.
 pub fn genesis(governance: &GovernanceConfig) -> String {
     let log = phrase!("{} ({})", governance.log, governance.name);
     let protocol_version = governance.protocol_version;
@@ -54,8 +59,8 @@ fn describe_signer(signer: &Enrollment) -> Message {
         .lines(label.iter().map(|label| phrase!("  known as {}", label)))
 }
 
-/// What each approver of the governance quorum signs, so that the log may go on from an earlier
-/// entry.
+/// Returns the message that each approver in the governance quorum signs to let the log continue
+/// from an earlier entry.
 pub fn rollback(rollback: &Rollback, approver: UserId) -> String {
     let Rollback { log, number, abandoned, from } = rollback;
     Message::titled("Strongroom rollback message, version 1")

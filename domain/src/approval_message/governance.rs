@@ -1,4 +1,9 @@
-//! Users, quorums and witnesses in words.
+//! Renders parts of the governance configuration (users, approval keys, quorums and witnesses) for
+//! the genesis message and for proposals that change them.
+//!
+//! A *witness* cosigns the log's checkpoints. Every connected signer is one, and the configuration
+//! can add external ones. The output is signed, so any change to the wording invalidates existing
+//! signatures.
 
 use super::{Message, Phrase, duration, phrase};
 use crate::{
@@ -11,6 +16,7 @@ use crate::{
     signer::SignerBuild,
 };
 
+/// Lists a user's roles, groups, approval keys and invitation.
 pub(crate) fn describe_user(user: &User) -> Message {
     let User { id, roles, groups, approval_keys, invitation, auto_approver } = user;
     let invited = |hash| phrase!("  may sign in first with the invitation of SHA-256 {}", hash);
@@ -23,6 +29,7 @@ pub(crate) fn describe_user(user: &User) -> Message {
         .lines(invitation.map(invited))
 }
 
+/// Describes an approval key, including a passkey's credential ID and origin.
 pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
     let message =
         Message::default().line(phrase!("  approves with {} {}", key.kind(), key.public()));
@@ -34,11 +41,13 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
     }
 }
 
+/// Describes the build that a signer reports running, and its HSM if it has one.
 pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
     let SignerBuild { build, hsm } = running;
     phrase!("SHA-256 {}{}", build, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
 }
 
+/// Lists the quorum for each kind of governance change, and the time lock on policy changes.
 pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
     let GovernanceQuorums { policy, users, keys, release, compliance, policy_delay_s } = quorums;
     let needs = |what: &'static str, list: &[Requirement]| {
@@ -54,6 +63,7 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
         .line(phrase!("  another policy waits {}", duration(*policy_delay_s)))
 }
 
+/// Lists the witnesses, how many of them must cosign, and how long a cosignature stays valid.
 pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {
     let has_offline = governance.signers.values().any(Enrollment::is_offline);
     let outside = governance.witnessing.outside.iter().map(|witness| {
@@ -72,7 +82,8 @@ pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {
         .line(phrase!("  cosignatures count for {}", duration(governance.witnessing.max_age_s)))
 }
 
-/// States how many cosignatures a key needs, for every threshold that the signers could meet.
+/// Lists how many witness cosignatures a key needs, for every key threshold that the signers could
+/// meet.
 pub(crate) fn cosignatures(governance: &ActiveGovernance) -> Message {
     let mut message = Message::default();
     for Cosignatures { threshold, needed, spare } in governance.cosignatures_by_threshold() {

@@ -1,9 +1,10 @@
-//! The writer for every message that is signed.
+//! The builder for every signed message, which prevents injection through untrusted strings.
 //!
-//! An approver signs the text that they read, and a compromised server chooses many of the strings in it. So a
-//! [`Message`] accepts no `String`. It is built from literals and from [`MessageValue`]s: validated types appear as they
-//! are, and any other string is quoted and escaped. No value can add a line, pass for the surrounding text, or
-//! reorder it.
+//! Approvers sign the text that they read, and a compromised server controls many of the strings in
+//! it. So a [`Message`] never takes a string verbatim. It is built from literals and
+//! [`MessageValue`]s: validated types appear as they are, and any other string is quoted and
+//! escaped unless it is a single plain word. No value can add a line, imitate the surrounding text
+//! or reorder it.
 
 use crate::{
     AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, Digest,
@@ -19,10 +20,11 @@ use crate::{
 use std::fmt;
 use uuid::Uuid;
 
-/// The most characters that are shown of one string, after escaping. The longest valid reason fits.
+/// The number of characters, after escaping, at which a string is truncated. The longest valid
+/// reason fits.
 const MAX_SHOWN: usize = 512;
 
-/// A message that is signed, as a list of lines. [`fmt::Display`] ends each with a line feed.
+/// A message to sign, as a list of lines. [`fmt::Display`] ends each with a line feed.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 #[must_use]
 pub(crate) struct Message(Vec<Phrase>);
@@ -35,7 +37,7 @@ pub(crate) struct Phrase(String);
 ///
 /// Deliberately not implemented for `&str` unless it is `'static`: use [`Phrase::untrusted`].
 pub(crate) trait MessageValue {
-    /// Returns the value as the signer of the message reads it.
+    /// Renders the value as the user who signs the message sees it.
     fn phrase(&self) -> Phrase;
 }
 
@@ -52,7 +54,8 @@ macro_rules! phrase {
 pub(crate) use phrase;
 
 impl Message {
-    /// Starts a message with its title and a blank line. The title separates the domains of signatures.
+    /// Starts a message with its title and a blank line. The title provides domain separation
+    /// between kinds of message.
     pub(crate) fn titled(title: &'static str) -> Self {
         Self::default().line(title).line("")
     }
@@ -63,17 +66,17 @@ impl Message {
         self
     }
 
-    /// Appends a line for each item, such as none or one for an `Option`.
+    /// Appends one line per item. Pass an `Option` for an optional line.
     pub(crate) fn lines(self, lines: impl IntoIterator<Item: MessageValue>) -> Self {
         lines.into_iter().fold(self, Self::line)
     }
 
-    /// Appends a line with a name, and a value that starts in column 14.
+    /// Appends a line with a name, padded to 13 characters, and a value.
     pub(crate) fn field(self, name: impl MessageValue, value: impl MessageValue) -> Self {
         self.line(Phrase(format!("{:<13} {}", name.phrase().0, value.phrase())))
     }
 
-    /// Appends a [field](Self::field) for each value, such as none or one for an `Option`.
+    /// Appends one [field](Self::field) per value. Pass an `Option` for an optional field.
     pub(crate) fn fields(
         self,
         name: &'static str,
@@ -116,8 +119,8 @@ impl Phrase {
         Self(fmt::format(arguments))
     }
 
-    /// Shows a string that nothing has validated. A single plain word, such as a txid or a rule's ID, appears as it is.
-    /// Anything else is [quoted](Self::quoted).
+    /// Renders an unvalidated string. A single plain word, such as a txid or a rule's ID, appears
+    /// as it is. Anything else is [quoted](Self::quoted).
     pub(crate) fn untrusted(text: &str) -> Self {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/#".contains(&byte);
         if (1..=MAX_SHOWN).contains(&text.len()) && text.bytes().all(is_plain) {
@@ -126,9 +129,9 @@ impl Phrase {
         Self::quoted(text)
     }
 
-    /// Shows a string in double quotes. Quotes, backslashes, repeated spaces and all characters that could mislead are
-    /// escaped as in Rust (`\n`, `\u{202e}`). A very long string is cut and identified by its hash, so that it can't
-    /// push other lines off the screen.
+    /// Renders a string in double quotes. Quotes, backslashes, repeated spaces and all characters
+    /// that could mislead are escaped as in Rust (`\n`, `\u{202e}`). A very long string is
+    /// truncated and identified by its hash, so that it can't push other lines off the screen.
     pub(crate) fn quoted(text: &str) -> Self {
         let has_latin = text.bytes().any(|byte| byte.is_ascii_alphabetic());
         let mut shown = Vec::new();
@@ -151,12 +154,12 @@ impl Phrase {
         Self(format!("\"{}\"", String::from_iter(shown)))
     }
 
-    /// Shows an amount with its unit: `0.50000000 LTC (50000000 litoshi)`.
+    /// Renders an amount with its unit: `0.50000000 LTC (50000000 litoshi)`.
     pub(crate) fn quantity(tokens: &Tokens, amount: Amount, asset: Asset) -> Self {
         Self::validated(&tokens.quantity(amount, asset))
     }
 
-    /// Shows which contract a token is.
+    /// Renders a token's name and contract.
     pub(crate) fn token(tokens: &Tokens, asset: Asset) -> Self {
         Self::validated(&tokens.identify(asset))
     }
@@ -183,7 +186,8 @@ impl Phrase {
         self.0.starts_with(prefix)
     }
 
-    /// Shows a type whose parser admits only printable ASCII. If a parser ever admits more, the value is quoted.
+    /// Renders a type whose parser accepts only printable ASCII. As defense in depth, a value with
+    /// any other character is quoted.
     fn validated(value: &impl ToString) -> Self {
         let text = value.to_string();
         let is_printable = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
@@ -191,7 +195,8 @@ impl Phrase {
     }
 }
 
-/// Whether a non-ASCII character of a name can be shown unescaped: a left-to-right letter that takes a cell of its own.
+/// Returns whether a non-ASCII character is safe to show unescaped: a left-to-right letter that
+/// occupies its own cell.
 ///
 /// The ranges are fixed, because every signer must render the same bytes whatever its version of Unicode. Right-to-left
 /// scripts are escaped because they reorder neighboring digits, and combining marks because they can draw over other lines.
@@ -246,7 +251,7 @@ impl MessageValue for BlockHash {
     }
 }
 
-/// A label has no hidden characters, but it can contain any words.
+/// A label has no hidden characters, but its wording is arbitrary.
 impl MessageValue for Label {
     fn phrase(&self) -> Phrase {
         Phrase::untrusted(self.as_str())
@@ -271,14 +276,14 @@ impl<T: MessageValue> MessageValue for &T {
     }
 }
 
-/// An optional part of a line. `None` shows nothing.
+/// An optional part of a line. `None` renders as nothing.
 impl<T: MessageValue> MessageValue for Option<T> {
     fn phrase(&self) -> Phrase {
         self.as_ref().map(T::phrase).unwrap_or_default()
     }
 }
 
-/// Lists the types whose `Display` contains no free text.
+/// Implements [`MessageValue`] for types whose `Display` output contains no free text.
 macro_rules! validated {
     ($($name:ty),* $(,)?) => {
         $(impl MessageValue for $name {

@@ -1,5 +1,11 @@
-//! The texts that users and signers sign, and the check of their signatures. A signature always
-//! covers the whole text as it is shown. All of them are built with the writer in `message.rs`.
+//! The human-readable messages that users, signers and services sign, and the verification of their
+//! signatures.
+//!
+//! The main one is the *approval message*, which an approver signs to vote on a *proposal* (a
+//! request that needs a quorum's approval). A signature always covers the whole text, exactly as
+//! displayed. Verifiers render the text again from the log, so any change to the wording
+//! invalidates existing signatures. All messages use the builder in `message.rs`, which escapes
+//! untrusted strings.
 
 mod approval;
 mod attestations;
@@ -32,25 +38,33 @@ use crate::{
 };
 use ed25519_dalek::{Signature, VerifyingKey};
 
+/// An approver's decision on a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Vote {
+    /// In favor of the proposal.
     Approve,
+    /// Against the proposal.
     Reject,
 }
 
-/// A vote on a proposal, and what shall prove that the approver gave it.
+/// A vote on a proposal with its signature, which has not been verified yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedVote {
+    /// The approver's decision.
     pub vote: Vote,
+    /// The user who claims to have voted.
     pub approver: UserId,
-    /// The approver's public key.
+    /// The public key of the approval key that signed.
     pub key: Bytes,
+    /// The signature over the approval message.
     pub evidence: VoteEvidence,
 }
 
-/// A vote whose signature was verified, over the proposal's statement and with a key that the
-/// governance configuration lists for this user. Only this module creates one.
+/// A vote with a verified signature over the approval message, by a key that the governance
+/// configuration lists for the approver.
+///
+/// Only this module can construct one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedVote {
     signed: SignedVote,
@@ -59,7 +73,7 @@ pub struct VerifiedVote {
 }
 
 impl VerifiedVote {
-    /// Whether the statement was about several proposals.
+    /// Returns whether the vote is part of a bulk approval.
     pub(crate) const fn is_bulk(&self) -> bool {
         self.is_bulk
     }
@@ -70,17 +84,23 @@ impl VerifiedVote {
     }
 }
 
-/// What an approver's signature is bound to, besides the question itself.
+/// Binds an approver's signature to one proposal in one log, so that it can't be replayed
+/// elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProposalContext {
+    /// The log that contains the proposal.
     pub log: LogId,
+    /// The proposal being voted on.
     pub proposal: ProposalId,
-    /// The entry that opened the proposal. Its hash covers everything before.
+    /// The entry that opened the proposal. Its hash commits to all earlier entries.
     pub opened_at: Head,
 }
 
-/// What the server signs when it sends entries to a signer. No checkpoint begins like this, because a checkpoint's first
-/// line is the log's name.
+/// Returns the message that the server signs with the log's key when it sends entries to a signer.
+///
+/// `name_number` is the number of rollbacks so far, each of which gives the log a new origin (its
+/// name in checkpoints). The message can't be mistaken for a checkpoint, whose first line is the
+/// origin.
 pub fn head(log: LogId, name_number: u32, head: Head) -> String {
     Message::titled("Strongroom log head, version 1")
         .line(phrase!("Log: {}", log))
@@ -89,15 +109,16 @@ pub fn head(log: LogId, name_number: u32, head: Head) -> String {
         .to_string()
 }
 
-/// Whether `key` is an Ed25519 public key that is not of small order (RFC 8032 §5.1.3).
+/// Returns whether `key` is a valid Ed25519 public key (RFC 8032 §5.1.3) that is not of small
+/// order.
 pub fn is_public_key(key: &Bytes) -> bool {
     key.array()
         .and_then(|bytes| VerifyingKey::from_bytes(&bytes).ok())
         .is_some_and(|key| !key.is_weak())
 }
 
-/// Whether `signature` is one of `key` over exactly `text`. Refuses malleable signatures and keys
-/// of small order.
+/// Returns whether `signature` is `key`'s Ed25519 signature over exactly `text`. Rejects malleable
+/// signatures and keys of small order.
 pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
     let Some(key) = key.array().and_then(|bytes| VerifyingKey::from_bytes(&bytes).ok()) else {
         return false;
@@ -108,7 +129,7 @@ pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
     key.verify_strict(text.as_bytes(), &signature).is_ok()
 }
 
-/// Verifies a vote with a key that the governance configuration lists for this user.
+/// Renders a proposal's approval message, and verifies the vote's signature over it.
 pub(crate) fn verify_vote(
     state: &State,
     context: &ProposalContext,
@@ -119,7 +140,7 @@ pub(crate) fn verify_vote(
     verify_message(state, &text, signed)
 }
 
-/// Verifies an approval of several proposals. `text` is their statement.
+/// Verifies a vote's signature over `text`, the message of a bulk approval.
 pub(crate) fn verify_bulk_approval(
     state: &State,
     text: &str,
@@ -128,6 +149,8 @@ pub(crate) fn verify_bulk_approval(
     Ok(VerifiedVote { is_bulk: true, ..verify_message(state, text, signed)? })
 }
 
+/// Checks that the voter has the approver role, that the key is enrolled for them, and that it
+/// signed `text`.
 fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<VerifiedVote, Refusal> {
     let SignedVote { approver, ref key, ref evidence, .. } = *signed;
     let user =
@@ -147,27 +170,30 @@ fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<Veri
     })
 }
 
-/// What things were called when a proposal was opened.
+/// Resolves labels (display names) as they were when a proposal was opened, so that a later rename
+/// doesn't change its approval message.
 #[derive(Clone, Copy)]
 pub(crate) struct Names<'a> {
     labels: &'a Labels,
-    /// The number of the last change of a label by then.
+    /// The sequence number of the last label change before the proposal was opened.
     last: Option<u64>,
 }
 
 impl Names<'_> {
-    /// The id, and then the label. The id comes first, because a label can contain any words.
+    /// Renders an ID followed by its label. The ID comes first, because a label's wording is
+    /// arbitrary.
     pub(crate) fn id(self, what: LabelTarget) -> Phrase {
         phrase!("{}{}", what.id(), self.label(what))
     }
 
-    /// The label as an addition to the id, if there is one.
+    /// Renders the label as a suffix for the ID, or returns `None` if there is no label.
     pub(crate) fn label(self, what: LabelTarget) -> Option<Phrase> {
         self.labels.after(self.last, what).map(|label| phrase!(", known as {}", label))
     }
 }
 
-/// Formats an amount for humans. The policy in force knows every token that was ever admitted.
+/// Renders an amount with its unit. The current policy suffices, because it lists every token that
+/// was ever admitted.
 pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> Phrase {
     let tokens = state.policy().map(|policy| &policy.tokens);
     Phrase::quantity(tokens.unwrap_or(&Tokens::default()), amount, asset)

@@ -1,5 +1,9 @@
-//! A policy in words, whole or compared with the one in force. The words explain what it does, and
-//! its hash says exactly which policy is meant.
+//! Renders a policy for approvers, either in full (at genesis) or as a diff against the current
+//! one.
+//!
+//! The policy is split into named parts, or *facts*, each described by one sentence. The sentences
+//! explain what the policy does, and the hash in the message identifies it exactly. The output is
+//! signed, so any change to the wording invalidates existing signatures.
 
 use super::{Message, MessageValue, Phrase, duration, phrase};
 use crate::{
@@ -15,14 +19,16 @@ use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The accounts of the log, to name an account's client.
+/// All accounts, used to show which client owns a gas station's account.
 type Accounts = BTreeMap<AccountId, Account>;
 
 /// One part of a policy, such as a rule, a destination or a setting.
 #[derive(PartialEq)]
 struct Fact {
+    /// The description that approvers read.
     sentence: Phrase,
-    /// The part itself. Policies are compared by this too, so no wording can hide a change.
+    /// The part as JSON. Diffs compare this too, so a sentence that omits a detail can't hide a
+    /// change.
     structure: Value,
 }
 
@@ -30,25 +36,26 @@ struct Fact {
 #[derive(Default)]
 struct PolicyParts(BTreeMap<Phrase, Fact>);
 
-/// A part in which two policies differ.
+/// A part that differs between two policies.
 struct Change {
     name: Phrase,
     before: Option<Phrase>,
     after: Option<Phrase>,
 }
 
-/// A part in which two policies differ, in the words of the approval message.
+/// A part that differs between two policies, worded as in the approval message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PolicyDifference {
     /// The name of the part, such as `rule daily-limit`.
     pub name: String,
-    /// `None` if the part is new.
+    /// The part's description in the old policy, or `None` if it is new.
     pub before: Option<String>,
-    /// `None` if the part is removed.
+    /// The part's description in the new policy, or `None` if it was removed.
     pub after: Option<String>,
 }
 
-/// Lists what another policy would change. Everything else stays as it is.
+/// Renders the diff from `old` to `next`, followed by the number of unchanged parts and the hash of
+/// `next`.
 pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Message {
     let after = PolicyParts::new(accounts, next);
     let changes = PolicyParts::new(accounts, old).changes_to(&after);
@@ -73,7 +80,8 @@ pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Messag
         .field("Policy hash:", phrase!("SHA-256 {}", hash(next)))
 }
 
-/// Lists a whole policy, one fact in each line. There are no accounts yet when a log is initialized.
+/// Renders a whole policy for the genesis message, one fact per line. No accounts exist at that
+/// point.
 pub(crate) fn whole(policy: &Policy) -> Message {
     let facts = PolicyParts::new(&Accounts::new(), policy).0.into_iter();
     Message::default()
@@ -81,13 +89,14 @@ pub(crate) fn whole(policy: &Policy) -> Message {
         .lines(facts.map(|(name, fact)| phrase!("  {}: {}", name, fact.sentence)))
 }
 
-/// SHA-256 of the policy's JSON, as it is in the log.
+/// Returns the SHA-256 of the policy's JSON, as stored in the log.
 pub(super) fn hash(policy: &Policy) -> Digest {
-    // This doesn't fail, because all keys of a policy's maps are text.
+    // Serialization can't fail, because all map keys in a policy are strings.
     Digest::sha256(&serde_json::to_vec(policy).unwrap_or_default())
 }
 
-/// Returns the sentences that approvers read about a policy, each under its name. They name no account's client.
+/// Returns the sentences that describe a policy to approvers, keyed by the name of each part. They
+/// omit which client owns an account.
 pub fn policy_facts(policy: &Policy) -> BTreeMap<String, String> {
     let facts = PolicyParts::new(&Accounts::new(), policy).0.into_iter();
     facts.map(|(name, fact)| (name.to_string(), fact.sentence.to_string())).collect()
@@ -171,7 +180,7 @@ impl PolicyParts {
     }
 
     fn add(&mut self, name: Phrase, sentence: Phrase, structure: &impl Serialize) {
-        // This doesn't fail, because all keys of a policy's maps are text.
+        // Serialization can't fail, because all map keys in a policy are strings.
         let structure = serde_json::to_value(structure).unwrap_or_default();
         self.0.insert(name, Fact { sentence, structure });
     }
@@ -180,6 +189,7 @@ impl PolicyParts {
         self.add(phrase!("{}", name), phrase!("{} {}", bound, duration(seconds)), &seconds);
     }
 
+    /// Returns the parts that `next` adds, removes or changes, sorted by name.
     fn changes_to(&self, next: &Self) -> Vec<Change> {
         let names: BTreeSet<_> = self.0.keys().chain(next.0.keys()).collect();
         let mut changes = Vec::new();
@@ -187,7 +197,7 @@ impl PolicyParts {
             let facts = [self, next].map(|facts| facts.0.get(name));
             let [before, after] = match facts {
                 [before, after] if before == after => continue,
-                // The sentence omits what has changed, so approvers get the parts themselves.
+                // The sentence doesn't show what changed, so approvers also get the JSON.
                 [Some(before), Some(after)] if before.sentence == after.sentence => {
                     [before, after].map(|fact| Some(fact.with_structure()))
                 }
@@ -198,10 +208,12 @@ impl PolicyParts {
         changes
     }
 
-    /// Adds a fact for each destination, or for each of its functions.
+    /// Adds a fact for each allowlisted destination, or for each of its functions if it allows
+    /// calls.
     ///
-    /// Rules select destinations by label, so a new label changes which rules apply although no rule changes. The fact
-    /// therefore lists the rules that select the destination, and those for `any` that it escapes by being listed.
+    /// Rules select destinations by label, so relabeling a destination changes which rules apply
+    /// without changing any rule. The fact therefore lists the rules that select the destination,
+    /// and the rules for the wildcard `any` that it escapes by having its own entry.
     fn add_allowlist(&mut self, destinations: &[Destination], rules: &[PolicyRule]) {
         let mut rules_by_label = BTreeMap::<_, BTreeSet<_>>::new();
         for rule in rules {
@@ -229,7 +241,7 @@ impl PolicyParts {
                 clause("; selected by rules", &own),
                 clause("; EXEMPT from rules for other addresses:", escaped)
             );
-            // With its space, `any address` can't be the spelling of an address.
+            // `any address` contains a space, so it can't collide with a real address.
             let whom =
                 if address.is_any() { phrase!("any address") } else { phrase!("{}", address) };
             for function in calls {
@@ -256,7 +268,8 @@ impl PolicyParts {
         }
     }
 
-    /// Adds what the server may do without approval, and what the institution's own node may.
+    /// Adds what the server may spend without approval on each network, and the limits of the
+    /// institution's own Lightning node.
     fn add_gas_station(
         &mut self,
         accounts: &Accounts,
@@ -285,7 +298,7 @@ impl PolicyParts {
         }
     }
 
-    /// Adds what a policy says about compliance, besides its rules.
+    /// Adds the policy's compliance settings. Its rules are added separately.
     fn add_compliance(&mut self, rules: &ComplianceRules) {
         let ComplianceRules { lists, keep_years, services, clients, travel_rule, sample } = rules;
         let ListRules { need, max_age_s, names_at } = lists;
@@ -331,12 +344,13 @@ impl PolicyParts {
 }
 
 impl Fact {
+    /// Returns the sentence followed by the part's JSON.
     fn with_structure(&self) -> Phrase {
         phrase!("{}; exactly {}", self.sentence, self.structure.to_string())
     }
 }
 
-/// Returns `words` and a list, or nothing if the list is empty.
+/// Returns `words` followed by a comma-separated list, or `None` if the list is empty.
 fn clause(words: &'static str, values: impl IntoIterator<Item: MessageValue>) -> Option<Phrase> {
     let list = Phrase::join(", ", values);
     (!list.is_empty()).then(|| phrase!("{} {}", words, list))
@@ -364,6 +378,7 @@ fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, effect }: &PolicyRu
     phrase!("{}{} ({})", effect.inner().text(tokens), describe_scope(tokens, scope), effect.kind())
 }
 
+/// Describes which transfers a rule applies to. Empty if it applies to all.
 fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {
     let Scope {
         assets,
@@ -376,7 +391,8 @@ fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {
         initiators,
         over,
     } = scope;
-    // Elsewhere "on the allowlist" includes what `any` admits, so the bare label would hide that a rule was narrowed.
+    // Elsewhere "on the allowlist" includes addresses that match `any`, so the bare label would
+    // hide that a rule was narrowed.
     let destinations = destinations.iter().map(|label| {
         if label.is_allowlisted() {
             phrase!("addresses with their own allowlist entry (NOT those that only `any` admits)")

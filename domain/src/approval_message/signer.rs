@@ -1,4 +1,8 @@
-//! What signers sign with their identity keys.
+//! Renders the messages that signers (the processes that hold keys) sign.
+//!
+//! Most are signed with the signer's identity key, so that the server, which records them in the
+//! log, can't forge them. Proofs of possession and of reserves are signed with the wallet's key
+//! instead. A key's *epoch* numbers its current set of shares.
 
 use super::{Message, phrase};
 use crate::{
@@ -8,8 +12,8 @@ use crate::{
     signer::{OfflineSessionCompleted, SignerBuild},
 };
 
-/// What a signer signs when it abstains from a transfer: it has signed no payment of it, and its
-/// journal forbids it to do so later.
+/// Returns the message by which a signer abstains from a transfer: it has signed no payment for it,
+/// and its journal prevents it from doing so later.
 pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> String {
     Message::titled("Strongroom abstention, version 1")
         .line("I have signed no payment of this transfer, and never will. I may sign its cancellation.")
@@ -19,7 +23,7 @@ pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> String 
         .to_string()
 }
 
-/// What a signer signs when it has stored its share of a new key.
+/// Returns the message that a signer signs once it has stored its share of a new key.
 pub fn confirmation(
     log: LogId,
     key: KeyId,
@@ -34,8 +38,10 @@ pub fn confirmation(
         .to_string()
 }
 
-/// What a key signs to show that it can sign: SHA-256 of `strongroom/proof-of-possession/v1`, a zero byte
-/// and this text. No chain has a transaction with such a digest.
+/// Returns the message that a key signs to prove that it can sign.
+///
+/// The signed digest is the SHA-256 of `strongroom/proof-of-possession/v1`, a zero byte and this
+/// text. No transaction on any chain has such a digest.
 pub fn proof_of_possession(log: LogId, key: KeyId, epoch: u32, public_key: &Bytes) -> String {
     Message::titled("Strongroom proof of possession, version 1")
         .line("This key can sign. It moves nothing.")
@@ -45,9 +51,11 @@ pub fn proof_of_possession(log: LogId, key: KeyId, epoch: u32, public_key: &Byte
         .to_string()
 }
 
-/// What a wallet's key signs in a proof of reserves, as a message in the form of its network.
-/// Wallets of EVM networks show each `Name: value` as a field. `None` until the log has the
-/// liabilities and a block.
+/// Returns the message that a wallet's key signs in a proof of reserves, using its network's
+/// message signing standard.
+///
+/// EVM wallets display each `Name: value` line as a field. Returns `None` until the proof includes
+/// the wallet, its block and the liabilities.
 pub fn reserve_proof(log: LogId, epoch: &Epoch, wallet: WalletId) -> Option<String> {
     let reserve = epoch.wallets.get(&wallet)?;
     let liabilities = epoch.liabilities()?;
@@ -63,7 +71,8 @@ pub fn reserve_proof(log: LogId, epoch: &Epoch, wallet: WalletId) -> Option<Stri
     Some(message.without_last_line_feed())
 }
 
-/// What a signer signs when it has split its share among officers.
+/// Returns the message that a signer signs after splitting its share into backup shards for
+/// security officers.
 pub fn backup(log: LogId, key: KeyId, backed_up: &BackedUp) -> String {
     let BackedUp { signer, epoch, taken_at, threshold, officers, commitment, signature: _ } =
         backed_up;
@@ -75,7 +84,8 @@ pub fn backup(log: LogId, key: KeyId, backed_up: &BackedUp) -> String {
         .to_string()
 }
 
-/// What a signer signs after a drill, in which officers' shards gave its share.
+/// Returns the message that a signer signs after a recovery drill, in which the officers' backup
+/// shards reconstructed its share.
 pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
     let RecoveryDrilled { signer, epoch, taken_at, officers, signature: _ } = drilled;
     Message::titled("Strongroom recovery drill, version 1")
@@ -85,7 +95,7 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
         .to_string()
 }
 
-/// What an offline signer signs at the end of an offline session.
+/// Returns the message that an air-gapped signer signs at the end of an offline signing session.
 pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) -> String {
     let OfflineSessionCompleted {
         signer,
@@ -112,7 +122,7 @@ pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) 
         .to_string()
 }
 
-/// What a connected signer signs to say what it runs.
+/// Returns the message that a connected signer signs to report its build and HSM.
 pub fn build_report(log: LogId, signer: SignerId, running: &SignerBuild, at: Timestamp) -> String {
     Message::titled("Strongroom build report, version 1")
         .line(phrase!("Log: {}", log))
@@ -157,7 +167,8 @@ fn numbered_officers(officers: &[UserId]) -> Message {
     Message::default().lines(numbered.map(|(officer, n)| phrase!("Officer {}: {}", n, officer)))
 }
 
-/// What a participant signs with its identity key, once it has stored its share of a new epoch.
+/// Returns the message that a participant signs once it has stored its share for a new epoch, after
+/// a refresh or a reshare.
 pub fn epoch_confirmation(
     log: LogId,
     key: KeyId,

@@ -1,4 +1,8 @@
 //! Rules for client accounts: opening one, the assets it may hold, and where its funds may go.
+//!
+//! An account is what we owe one client in one asset. An account in a native asset has a random ID.
+//! An account in a token has an ID derived from the client and the asset, so that a token deposit
+//! can find or open it.
 
 use super::DecisionResult;
 use crate::{
@@ -7,9 +11,10 @@ use crate::{
     governance::Role,
 };
 
-/// The most accounts of a client, because signers keep them all in memory.
+/// The maximum number of accounts per client. Limited because signers keep all accounts in memory.
 const MAX_ACCOUNTS: u32 = 10_000;
 
+/// Opens an account for a user, who must have the initiator role.
 pub(super) fn open_account(
     state: &State,
     id: AccountId,
@@ -21,6 +26,7 @@ pub(super) fn open_account(
     open(state, id, client, asset)
 }
 
+/// Opens an account without checking any role. Deposits use this to open accounts in tokens.
 pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> DecisionResult {
     if !asset.is_native() {
         check_admitted(state, asset)?;
@@ -30,13 +36,13 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
             return ErrorCode::AccountState.refuse(reason);
         }
     } else if crate::id::is_derived(id.0) {
-        // Otherwise it could take the id of an account in a token, and get its deposits as native
-        // coins.
+        // Otherwise this account could take the ID of a token account, whose deposits would then be
+        // credited in the native asset.
         let reason = "ids of UUID version 8 are for accounts in tokens: use a random one";
         return ErrorCode::AccountState.refuse(reason);
     }
-    // Deposits open accounts in tokens, and must not be refused. There can't be many of these,
-    // because the policy names the tokens.
+    // Accounts in fungible tokens are exempt, because deposits open them and must not be refused.
+    // The policy's token list bounds their number.
     let is_limited = asset.is_native() || asset.item().is_some();
     if is_limited && state.account_holders.get(&client).is_some_and(|count| *count >= MAX_ACCOUNTS)
     {
@@ -46,7 +52,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
     state.decide_account(id, account::Command::Open { client, asset })
 }
 
-/// Checks that money which was held from a client goes where compliance officers said.
+/// Checks that funds held from a client go only to the address that compliance officers approved.
 pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
     for id in intent.payers() {
         let only_to = &state.active_account(id)?.only_to;
@@ -58,7 +64,8 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
     Ok(())
 }
 
-/// Records that a supervisor asked for a client's name. The log has neither names nor the response.
+/// Records that a regulator or an auditor requested a client's name. The log stores neither names
+/// nor the response.
 pub(super) fn request_name(
     state: &State,
     id: AccountId,
@@ -82,8 +89,8 @@ pub(super) fn check_admitted(state: &State, asset: Asset) -> Result<(), Refusal>
     ErrorCode::TokenUnknown.refuse(reason)
 }
 
-/// Returns the account that gets a deposit at an address of account `owner`. For a token, this is
-/// the same client's account in that token.
+/// Returns the account to credit for a deposit to one of `owner`'s addresses: `owner` itself if the
+/// asset matches, and otherwise the same client's account in `asset`.
 pub fn credited_account(
     state: &State,
     owner: AccountId,
@@ -93,9 +100,10 @@ pub fn credited_account(
     Ok(if account.asset == asset { owner } else { AccountId::derive(account.client, asset) })
 }
 
-/// Whether a client can be credited with an asset. Anybody can send thousands of worthless items of a collection, and
-/// each is an asset of its own that stays in the log. So an item counts only if the client's account in it was opened
-/// before.
+/// Returns whether a deposit of `asset` can be credited to `account`.
+///
+/// An NFT is credited only if its account was opened beforehand. An attacker could otherwise send
+/// thousands of worthless NFTs, each of which is a separate asset that stays in the log.
 pub fn can_credit(state: &State, account: AccountId, asset: Asset) -> bool {
     asset.item().is_none() || state.accounts.contains_key(&account)
 }

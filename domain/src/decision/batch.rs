@@ -1,8 +1,13 @@
-//! Batches: one transaction pays several approved transfers of a wallet (decision 0063).
+//! Rules for batches, in which one transaction pays several approved withdrawals from a wallet
+//! (decision 0063).
 //!
-//! A member has no funds of its own in the wallet, so no transaction can pay it but those of its batch, which exclude
-//! each other. The members never change. They get out only together, if every signer has promised never to sign the
-//! batch's payment.
+//! A batch is itself a transfer, and the withdrawals are its *members*. The batch reserves the
+//! UTXOs, while each member keeps its own hold and gets a copy of the batch's events with its share
+//! of the fee.
+//!
+//! A member has no UTXOs of its own, so only the batch's transactions can pay it, and those
+//! conflict with each other. Membership never changes. Members leave only all together, and only
+//! after every signer has *abstained*: promised never to sign the batch's payment.
 
 use super::{DecisionResult, Events, decide_on, freeze, holds, payment, signers};
 use crate::{
@@ -29,7 +34,8 @@ fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
     Events::one(Stream::Transfer(id), event.into())
 }
 
-/// Returns the request of an approved transfer if it is simple enough for a batch. All others are paid alone.
+/// Returns a transfer's request if it is approved and eligible for a batch. Otherwise the refusal
+/// explains why it must be paid alone.
 pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest, Refusal> {
     let governance = state.governance.in_force()?;
     let transfer = state.transfer(id);
@@ -61,7 +67,8 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     refuse(format!("it must be paid alone, because {reason}"))
 }
 
-/// Returns a new batch that pays these members.
+/// Builds the event that forms batch `id` from `members`, which must be distinct, batchable and
+/// paid from the same wallet.
 pub fn form_batch(
     state: &State,
     id: TransferId,
@@ -89,7 +96,7 @@ pub fn form_batch(
     Ok(BatchFormed { intent: intent_of(state, id, &intents)?, withdrawals })
 }
 
-/// Returns the intent of a batch, as [`BatchFormed::intent`] describes it.
+/// Builds a batch's intent, as [`BatchFormed::intent`] describes it.
 fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Intent, Refusal> {
     let Some(first) = members.first() else { return refuse("a batch needs a member") };
     if members.iter().any(|member| member.wallet != first.wallet) {
@@ -99,6 +106,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
     let Some((change, _)) = state.active_wallet(first.wallet)?.address_at(change_path) else {
         return ErrorCode::WalletState.refuse("the wallet has no change address yet");
     };
+    // A batch has no account of its own, because each member's account pays its share.
     let nobody = AccountId(Uuid::nil());
     Ok(Intent {
         transfer: id,
@@ -131,11 +139,11 @@ pub(super) fn authorize(
     let intent = &formed.intent;
     let id = intent.transfer;
     let request = TransferRequest::from(formed);
-    // The checks are those of a single payment's attempt, for each member.
+    // Apply the same checks as for a single payment's attempt, covering each member.
     freeze::check_request(state, &request, None)?;
     payment::check_attempt(state, intent, &attempt)?;
     signers::check_builds(state, &attempt.signers)?;
-    // A forgotten id, or that of an order, must not be used again.
+    // The batch must not take the ID of a pruned transfer, or one that belongs to an order.
     state.closed.check_transfer(id, now)?;
     order::check_transfer_id(intent)?;
     let members = members_of(state, &formed.withdrawals)?;
@@ -155,7 +163,7 @@ pub(super) fn authorize(
     Ok(event_of(id, formed.clone()).and(reserved).and(authorized).and(joined).and(copies))
 }
 
-/// Returns the requests of members, also of confirmed ones.
+/// Returns the members' requests, including those of confirmed members.
 fn members_of<'a>(
     state: &'a State,
     withdrawals: &[BatchWithdrawal],
@@ -168,15 +176,17 @@ fn members_of<'a>(
     withdrawals.iter().map(request).collect()
 }
 
-/// Adds to the events of any command what follows from them for batches and their members. Refuses a command that would
-/// change a member without its batch.
+/// Extends a decision's events with their consequences for batches and members. Runs after every
+/// command.
+///
+/// Refuses a command that changes a member independently of its batch, except to raise its max fee.
 pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
     let mut following = Events::default();
     for (stream, event) in &events.0 {
         let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { continue };
         let transfer = state.transfer(*id);
         if let TransferEvent::BatchFormed(_) = event {
-            // `authorize` has made all events already.
+            // `authorize` has already produced the members' events.
             break;
         } else if let Some(batch) = transfer.batch() {
             let TransferEvent::MaxFeeRaised(raised) = event else { return refuse_member(batch) };
@@ -188,12 +198,12 @@ pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
     Ok(events.and(following))
 }
 
-/// Refuses to do for a member what only its batch can do.
+/// Refuses an operation on a member that must be performed on its batch instead.
 pub(crate) fn refuse_member<T>(batch: TransferId) -> Result<T, Refusal> {
     refuse(format!("it is paid together with others: ask this of its batch, transfer {batch}"))
 }
 
-/// Raises the max fee of a batch together with that of a member, so that it stays the sum of all.
+/// Raises a batch's max fee along with a member's, so that it remains the sum over all members.
 fn raise_max_fee(
     state: &State,
     batch: TransferId,
@@ -206,11 +216,12 @@ fn raise_max_fee(
     Ok(event_of(batch, MaxFeeRaised { max_fee, ..raised.clone() }))
 }
 
-/// Returns what an event of a batch means for its members.
+/// Returns the members' events that follow from an event of their batch.
 fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
     let members = members_of(state, batch.request.withdrawals())?;
-    // No signature exists or ever will, so the members are approved transfers again. But those that a quorum has
-    // abandoned fail with their batch, or else a server could still have them paid.
+    // After abstentions no signature exists or ever will, so the members return to being approved
+    // transfers. But if a quorum has approved the batch's cancellation, they fail with it.
+    // Otherwise a compromised server could still have them paid.
     if let TransferEvent::Failed(failed) = event
         && !failed.abstentions.is_empty()
         && !batch.is_cancellation_approved()
@@ -221,7 +232,7 @@ fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionRes
     copy_to_members(state, &members, event)
 }
 
-/// Returns each member's own form of an event of its batch.
+/// Copies a batch's event to each member, dividing its fee among them.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no fee")]
 fn copy_to_members(
     state: &State,
@@ -242,8 +253,10 @@ fn copy_to_members(
     shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
 }
 
-/// Returns the events that a single payment would have, with `fee` as its share. Only the batch has the bytes of
-/// transactions, because copies would grow with the square of its size.
+/// Returns the events that the member would have as a standalone payment, with `fee` as its share.
+///
+/// Only the batch stores the transaction's bytes, because copies would grow quadratically with the
+/// batch's size.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events concern only the batch")]
 fn copy_to_member(
     state: &State,

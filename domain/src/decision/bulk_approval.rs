@@ -1,8 +1,10 @@
-//! Approvals of several transfers and book transfers with one signature.
+//! Bulk approval: one signature approves a list of transfers and book transfers.
 //!
-//! The signature covers the whole list. If one of the approvals can't count any more, it is left out, and the others
-//! count. Only if a proposal is closed is the whole list refused: the state has forgotten what that proposal asked, so
-//! nobody can write the signed text again. The approver then signs the rest. That list is shorter, so this ends.
+//! The signature covers the whole list. An approval that is no longer valid is skipped, and the
+//! others still count. The whole list is refused only if one of its proposals is closed: the state
+//! no longer has that proposal's content, so the signed text can't be rendered for verification.
+//! The approver then signs the remaining proposals. Each retry has a shorter list, so the process
+//! terminates.
 
 use super::{
     DecisionResult, Events,
@@ -15,10 +17,11 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// The most proposals that one signature can approve. Their events always fit into one entry.
+/// The maximum number of proposals in one bulk approval. Their events always fit in one log entry.
 pub const MAX_BULK_APPROVALS: usize = 100;
 
-/// Refuses a proposal that is closed, or that can't be part of any list.
+/// Looks up a proposal for a bulk approval. Refuses one that is closed or must be voted on
+/// individually.
 fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
     let opened = &state.proposal(id).votes_unless_closed()?.opened;
     let is_short =
@@ -34,7 +37,7 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
 
-/// Refuses if the user can't approve this proposal together with others now.
+/// Checks that `user` can include this proposal in a bulk approval now.
 pub fn can_bulk_approve(
     state: &State,
     id: ProposalId,
@@ -45,7 +48,12 @@ pub fn can_bulk_approve(
     can_vote(state, id, user, now)
 }
 
-/// Returns the statement that approves these proposals, in this order.
+/// Returns the message that `approver` signs to approve these proposals, in this order.
+///
+/// # Errors
+///
+/// Refuses a list that is empty or too long, has a duplicate, or contains a proposal that is closed
+/// or can't be approved in bulk.
 pub fn bulk_approval_message(
     state: &State,
     proposals: &[ProposalId],
@@ -59,7 +67,7 @@ pub fn bulk_approval_message(
     let mut seen = BTreeSet::new();
     let mut list = Vec::new();
     for &id in proposals {
-        // All approvals are decided on the same state, so the second one wouldn't know of the first.
+        // All approvals are decided against the same state, so a duplicate would be counted twice.
         if !seen.insert(id) {
             return ErrorCode::AlreadyVoted.refuse(format!("the list names proposal {id} twice"));
         }
@@ -71,7 +79,8 @@ pub fn bulk_approval_message(
     Ok(approval_message::bulk_approval(state, &list, approver))
 }
 
-/// Records each approval of the list that counts. The events are those of single votes, one after the other.
+/// Verifies the signature, and records each approval that is still valid. The events are those of
+/// individual votes, in list order.
 pub(super) fn approve(
     state: &State,
     proposals: &[ProposalId],
@@ -85,9 +94,11 @@ pub(super) fn approve(
     Ok(proposals.iter().filter_map(approve_next).collect::<Events>())
 }
 
-/// Decides one approval on the state before the list. An approved transfer changes nothing that another approval
-/// depends on, because its money and its part of each limit were reserved when it was requested. But a book transfer changes
-/// balances, so `booked` has those that the list has carried out so far.
+/// Decides one approval against the state before the list.
+///
+/// That is safe for transfers, whose funds and share of each limit were reserved when they were
+/// requested. But an approved book transfer changes balances, so `booked` tracks those that earlier
+/// items in the list have executed.
 fn approve_one(
     state: &State,
     id: ProposalId,
@@ -110,7 +121,8 @@ fn approve_one(
     Ok(events)
 }
 
-/// Explains why an approval in a list didn't count. `state` is the log after that list.
+/// Explains why a bulk approval skipped proposal `id`. `state` must be the state after that bulk
+/// approval.
 pub fn why_left_out(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
     let check = || {
         can_vote(state, id, user, now)?;

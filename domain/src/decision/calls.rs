@@ -1,7 +1,10 @@
-//! Decides who may call a contract, and when its allowance is granted and revoked. The policy decides which functions
-//! there are.
+//! Rules for contract calls: who may make one, and when its ERC-20 allowance is granted and
+//! revoked. The policy's allowlist determines which functions can be called.
 //!
-//! The grant is signed before the call or the revocation gets a higher account nonce. So the chain takes it first.
+//! A call that spends a token is surrounded by two internal transfers: the *grant* approves exactly
+//! its amount, and the *revocation* resets the allowance to 0. The grant must be signed first, and
+//! the call and the revocation must use higher account nonces, so the grant always executes before
+//! them.
 
 use super::internal_transfers::{InternalTransferLimits, gas_station};
 use crate::{
@@ -11,7 +14,7 @@ use crate::{
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
 };
 
-/// Checks the request of a call. Payments pass.
+/// Checks a requested contract call. Plain payments pass.
 pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
     let governance = state.governance.in_force()?;
@@ -28,8 +31,10 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     Ok(())
 }
 
-/// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's omnibus address.
-/// So only its owner may call, or one client could claim another's reward.
+/// Allows calls only for the client that owns the wallet's omnibus address.
+///
+/// Contracts see addresses, not clients, so all positions and proceeds belong to the omnibus
+/// address. If several clients could call, one could claim another's rewards.
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let account = state.active_account(intent.account)?;
     if account.only_to.is_some() {
@@ -47,8 +52,11 @@ fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     )
 }
 
-/// Returns the only move that the allowance of this call can have next: first its grant, and then its revocation. It
-/// sends no coins to the token's contract, and has the highest max fee that moves may have.
+/// Builds the next internal transfer for a call's allowance, with the ID `transfer`: first the
+/// grant, then the revocation.
+///
+/// It sends none of the native asset to the token's contract, and has the highest max fee that
+/// internal transfers may have.
 pub fn allowance_transfer(
     state: &State,
     call: TransferId,
@@ -97,8 +105,8 @@ pub fn allowance_transfer(
     Ok(InternalRequested { intent, internal })
 }
 
-/// Returns a call that must have its allowance revoked before this one gets its own. A token keeps only one for each
-/// owner and spender.
+/// Returns a call whose allowance must be revoked before `intent` can get its own, because a token
+/// stores only one allowance per owner and spender.
 pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
     let token = intent.allowance_token(&state.policy().ok()?.tokens)?;
     let (call, _) = state.allowances.iter().find(|(_, allowance)| {
@@ -110,7 +118,7 @@ pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
     Some(*call)
 }
 
-/// Checks a grant or revocation. The server chooses only its id and its max fee.
+/// Checks a requested grant or revocation. The server may choose only its ID and its max fee.
 pub(super) fn check_internal_transfer(
     state: &State,
     call: TransferId,
@@ -126,7 +134,7 @@ pub(super) fn check_internal_transfer(
         .refuse("an allowance has exactly its call's token, contract and amount, and then 0")
 }
 
-/// Checks that the grant is signed, and that nothing revokes it yet.
+/// Checks that the grant is signed, and that the allowance has not ended and has no revocation yet.
 fn check_stands(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
     if allowance.is_over || allowance.revocation.is_some() {
         return ErrorCode::TransferState.refuse("its allowance has ended");
@@ -138,7 +146,7 @@ fn check_stands(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Refuses the first attempt of a call that lacks its allowance. Other transfers pass.
+/// Refuses the first attempt of a call whose allowance is not in place. Other transfers pass.
 pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
     let Transfer::Approved(request) = state.transfer(id) else { return Ok(()) };
     if request.intent.allowance_token(&state.policy()?.tokens).is_none() {
@@ -150,8 +158,10 @@ pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses a call or a revocation that would come before its grant on the chain. A server could free a lower nonce by
-/// falsely confirming the grant. Then the allowance would stand, although the log shows it as revoked.
+/// Refuses a call or a revocation whose nonce would make it execute before its grant.
+///
+/// A compromised server could free a lower nonce by falsely confirming the grant. The allowance
+/// would then remain on chain although the log shows it as revoked.
 pub(super) fn check_nonce(
     state: &State,
     request: &TransferRequest,
@@ -168,8 +178,9 @@ pub(super) fn check_nonce(
     Ok(())
 }
 
-/// Returns the call whose approval a signer must check for this internal transfer. `None` for a revocation and other internal transfers, which let
-/// nobody take anything.
+/// Returns the call whose approval a signer must check before it signs this grant.
+///
+/// Returns `None` for a revocation and for other transfers, which give no contract access to funds.
 pub fn granted_call(state: &State, request: &TransferRequest) -> Option<TransferId> {
     let revocation = |call| state.allowances.get(&call)?.revocation;
     request.allows().filter(|call| revocation(*call) != Some(request.intent.transfer))

@@ -1,6 +1,8 @@
-//! Ceremonies, in which signers generate a key. A quorum approves the plan. Then the participants
-//! exchange messages in rounds, and each confirms the public key that it has computed. The key can
-//! be used only if all have confirmed the same one.
+//! Rules for key ceremonies, in which signers generate a new key (by DKG, for a threshold key).
+//!
+//! A quorum approves the plan. The participating signers then exchange messages in rounds, and each
+//! signs a confirmation of the public key that it computed. The key is activated only if all of
+//! them confirm the same one.
 
 use super::{
     DecisionResult, check_builds, check_trusted,
@@ -15,6 +17,7 @@ use crate::{
     proposal::{KeyCeremony, Subject},
 };
 
+/// Validates a ceremony's plan and participants, and opens the proposal to approve it.
 pub(super) fn request(
     state: &State,
     request: KeyRequest,
@@ -33,15 +36,17 @@ pub(super) fn request(
     tiers::check_witnesses(governance, &plan, cosigners.len())?;
     let requested = state.decide_key(plan.key, key::Command::Request { request, initiator })?;
     check_derived_keys(state, &plan)?;
-    // The quorum approves the cosigners' keys too, so its approval holds for no others.
+    // The proposal includes the cosigners' keys, so that the approval can't be used for others.
     let subject = Subject::from(KeyCeremony { plan, cosigners });
     let quorums = subject.quorums(state)?;
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
 
-/// Refuses a multisig key for which offline signers would derive the same keys as for another one. Both
-/// wallets would have the same addresses, so the funds of the cold one could be spent by the rules of a
-/// hot one.
+/// Refuses a multisig key for which air-gapped signers would derive the same keys as for an
+/// existing one.
+///
+/// Both wallets would have the same addresses, so a cold wallet's funds could be spent under a hot
+/// wallet's rules.
 fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal> {
     let is_multisig = |other: &CeremonyPlan| other.protocol.scheme() == KeyScheme::Multisig;
     let mut others = state.keys.values().filter_map(Key::plan);
@@ -59,12 +64,14 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
     }
 }
 
+/// Records a participant's broadcast for one round, unless the participant is quarantined.
 pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished) -> DecisionResult {
     check_trusted(state, [&published.signer])?;
     state.decide_key(id, key::Command::PublishRound(published))
 }
 
-/// Checks that a signer confirmed the key with the identity key that the governance configuration lists.
+/// Checks that a confirmation has a well-formed public key, and is signed with the signer's
+/// enrolled identity key.
 fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let Confirmed { signer, public_key, public_package, signature } = confirmed;
@@ -81,6 +88,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     Ok(())
 }
 
+/// Records a participant's confirmation. The last one activates the key and fulfills the proposal.
 pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> DecisionResult {
     check_confirmation(state, id, &confirmed)?;
     check_trusted(state, [&confirmed.signer])?;
@@ -93,9 +101,10 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decisio
     Ok(events)
 }
 
+/// Ends an approved ceremony without a key, and voids its proposal.
 pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let key = state.key(id);
-    // Otherwise its proposal could not be voted on or canceled any more.
+    // Failing it now would leave a proposal that can be neither voted on nor canceled.
     if let Key::Requested(_) = key {
         let reason = "the ceremony awaits its approval: cancel its proposal instead";
         return ErrorCode::KeyState.refuse(reason);
@@ -105,7 +114,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     Ok(failed.and(proposal::void(state, ceremony.proposal, reason)?))
 }
 
-/// Lets one officer quarantine a key at once.
+/// Lets a single security officer quarantine a key immediately.
 pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
     state.governance.in_force()?.require_role(halted.user, crate::governance::Role::Officer)?;
     state.decide_key(id, key::Command::Halt(halted))

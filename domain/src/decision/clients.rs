@@ -1,6 +1,9 @@
-//! If the policy has classes of clients, only those with an active status can be paid out. The
-//! quorum for compliance can give any status. One officer can only make it stricter, and the
-//! compliance server can only give new clients the lowest class.
+//! Rules for client statuses: who may set one, and which clients may withdraw.
+//!
+//! They apply only if the policy defines *classes*, which are ordered client levels. Then only
+//! active clients can withdraw. The compliance quorum can set any status, a single compliance
+//! officer can only make one stricter, and the compliance server can only admit new clients to the
+//! lowest class.
 
 use super::{DecisionResult, decide_on, prices::check_time};
 use crate::{
@@ -18,12 +21,13 @@ fn rules(policy: &Policy) -> Option<&ClientRules> {
     policy.compliance.as_ref()?.clients.as_ref()
 }
 
-/// The place of a class among those of the policy, from 0 for the lowest.
+/// Returns a class's position in the policy's list, where 0 is the lowest, or `None` if it isn't
+/// listed.
 fn rank(rules: &ClientRules, class: &Label) -> Option<usize> {
     rules.classes.iter().position(|listed| listed == class)
 }
 
-/// Checks that the policy has the class.
+/// Checks that the policy defines classes, and that the status's class is one of them.
 pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Refusal> {
     let Some(rules) = rules(state.policy()?) else {
         return refuse("the policy has no classes of clients: add `compliance.clients`");
@@ -36,7 +40,7 @@ pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Re
     }
 }
 
-/// Sets a status that needs no quorum.
+/// Sets a status on the authority of a single compliance officer or the compliance server.
 pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) -> DecisionResult {
     check_class(state, &status_set.status)?;
     let governance = state.governance.in_force()?;
@@ -60,7 +64,8 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
                 &approval_message::client_status(governance.log, &status_set),
             )?;
             let current = state.clients.status(status_set.client);
-            // The compliance server repeats what it doesn't know to be in the log.
+            // Allow a repeat, because the compliance server resubmits a status until it sees it in
+            // the log.
             let is_new = current.is_none_or(|current| *current == status_set.status);
             if !is_new || !may_admit(&governance.policy, &status_set.status, signed.at) {
                 return refuse("the compliance server can only give a new client the lowest class");
@@ -70,7 +75,7 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
     decide_on(Stream::Clients, &state.clients, status_set)
 }
 
-/// Whether the client is active, and gets no higher class and no later review.
+/// Returns whether the client is and stays active, with neither a higher class nor a later review.
 fn is_stricter(state: &State, status_set: &ClientStatusSet) -> bool {
     let Ok(governance) = state.governance.in_force() else { return false };
     let (
@@ -84,7 +89,7 @@ fn is_stricter(state: &State, status_set: &ClientStatusSet) -> bool {
     rank(rules, next_class) <= rank(rules, class) && next_review_by <= review_by
 }
 
-/// Whether the policy lets the compliance server give this status to a new client.
+/// Returns whether the policy lets the compliance server give this status to a new client.
 fn may_admit(policy: &Policy, status: &ClientStatus, at: Timestamp) -> bool {
     let (Some(rules), ClientStatus::Active { class, review_by }) = (rules(policy), status) else {
         return false;
@@ -93,7 +98,8 @@ fn may_admit(policy: &Policy, status: &ClientStatus, at: Timestamp) -> bool {
     rules.classes.first() == Some(class) && latest.is_some_and(|latest| *review_by <= latest)
 }
 
-/// Refuses to pay for a client who isn't active, if the policy has classes of clients.
+/// Refuses a payment for a client who isn't active in one of the policy's classes. Passes if the
+/// policy defines none.
 pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusal> {
     let Some(rules) = rules(state.policy()?) else { return Ok(()) };
     let reason = match state.clients.status(client) {
@@ -107,7 +113,7 @@ pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusa
     ErrorCode::ClientInactive.refuse(reason)
 }
 
-/// Refuses new transfers of a client who isn't active, or whose review is overdue.
+/// Refuses a new transfer for a client who isn't active, or whose review is overdue.
 pub(crate) fn check_request(
     state: &State,
     client: ClientId,

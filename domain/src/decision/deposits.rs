@@ -1,6 +1,11 @@
 //! Rules for deposits. The server first records a deposit that it sees in a block. The client and
 //! the wallet are credited once the deposit has enough confirmations, has passed screening, and
-//! observers have attested to it. A reorg can revert it.
+//! observers (independent services with their own chain nodes) have attested to it. A reorg can
+//! revert it.
+//!
+//! A deposit's *place* is its on-chain location, such as `txid:vout`. Its ID is derived from that,
+//! so it can be credited only once. A *discrepancy* is a difference that reconciliation found
+//! between the log and a chain. A quorum can credit a surplus as a deposit.
 
 use super::{
     DecisionResult, Events,
@@ -14,15 +19,16 @@ use crate::{
     wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
 };
 
-/// Records a deposit that the server saw on its chain.
+/// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.origin == DepositOrigin::Discrepancy {
         return ErrorCode::DepositState
             .refuse("only a quorum can credit a discrepancy as a deposit");
     }
-    // If the server has lost its place, it reads old blocks again, now also for tokens that were
-    // admitted since. A quorum may have credited those as a discrepancy. A hostile server could also
-    // call a deposit undone, have its money credited as a discrepancy, and then see it again.
+    // A server that has lost its scan position rescans old blocks, including for tokens that were
+    // admitted since, and a quorum may already have credited those as a discrepancy. A compromised
+    // server could also report a deposit as reverted, have its funds credited as a discrepancy, and
+    // then report it again.
     let network = state.active_wallet(seen.wallet)?.network;
     let height = seen.block.height;
     if !state.has_deposit_in_block(id)
@@ -40,7 +46,7 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
         );
         return ErrorCode::DepositState.refuse(reason);
     }
-    // A reverted deposit can return with any amount and account, so it is checked like a new one.
+    // A reverted deposit can reappear with any amount and account, so it is checked like a new one.
     if !state.has_deposit_in_block(id) {
         own_node::check_arrival(state, &seen)?;
         check_same_utxo(state, id, &seen)?;
@@ -48,8 +54,11 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
     record(state, id, seen)
 }
 
-/// Refuses a reverted deposit that returns with other contents although a transfer has reserved or spent its UTXO.
-/// The wallet keeps the original UTXO in that case, so the client would be credited with funds that no wallet gets.
+/// Refuses a reverted deposit that reappears with different contents after a transfer has reserved
+/// or spent its UTXO.
+///
+/// The wallet keeps the original UTXO in that case, so the client would be credited with funds that
+/// no wallet receives.
 fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
     let Deposit::Reverted(before) = state.deposit(id) else { return Ok(()) };
     let utxos = state.active_wallet(before.wallet)?.funds.utxos();
@@ -64,8 +73,10 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
     ))
 }
 
-/// Records a deposit, and opens the client's account in its token if there is none. Only the server saw the
-/// deposit, so everything that the log knows about its address, account and asset is compared first.
+/// Records a deposit, and opens the client's account in its token if necessary.
+///
+/// The deposit rests on the server's report alone, so its address, account and asset are first
+/// checked against the log.
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     let wallet = state.active_wallet(seen.wallet)?;
     if id != DepositId::derive(wallet.network, &seen.place) {
@@ -109,7 +120,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     Ok(opened.and(state.decide_deposit(id, deposit::Command::See(seen))?))
 }
 
-/// Returns what the server saw of a deposit on its chain.
+/// Returns a deposit's details as the server reported them. Refuses an unknown or finalized
+/// deposit.
 pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal> {
     let refusal = |reason| Refusal::new(ErrorCode::DepositState, reason);
     let deposit = state.deposits.get(&id).ok_or_else(|| refusal("there is no such deposit"))?;
@@ -117,7 +129,8 @@ pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal
     deposit.seen().ok_or_else(finalized)
 }
 
-/// Credits a deposit. Until compliance and observers clear it, this only records that there are enough confirmations.
+/// Credits a deposit. Until it has passed screening and observers have attested to it, this only
+/// records that it has enough confirmations.
 pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> DecisionResult {
     let seen = seen(state, id)?;
     let is_cleared = screening::clears_deposit(state, id)?
@@ -128,8 +141,8 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
     Ok(if is_cleared { events.and(credit_client(state, id, seen)?) } else { events })
 }
 
-/// Records and credits a deposit that a quorum agreed to. It was final when reconciliation found
-/// it.
+/// Records and credits a deposit that a quorum approved, in one step. It was already confirmed when
+/// reconciliation found it.
 pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> DecisionResult {
     let network = state.active_wallet(seen.wallet)?.network;
     let id = DepositId::derive(network, &seen.place);
@@ -152,7 +165,7 @@ fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusa
     })
 }
 
-/// Credits the client and the wallet with a final deposit.
+/// Credits a confirmed deposit to the client's account and to the wallet.
 fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { account, wallet, amount, .. } = *seen;
     let funds = received(state, id, seen)?;
@@ -160,11 +173,12 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionRe
     Ok(state.decide_account(account, credit)?.and(funds))
 }
 
-/// Returns what a wallet gets with a final deposit.
+/// Returns the events that add a confirmed deposit to its wallet's funds.
 pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { wallet, asset, amount, .. } = *seen;
     let active_wallet = state.active_wallet(wallet)?;
-    // A token's contract can report deposits that it lets nobody spend.
+    // A token's contract can report deposits that can't be spent, so stop crediting it while the
+    // wallet has a shortfall.
     if !asset.is_native() && state.reconciliation.lacks(wallet, asset) {
         let reason = format!(
             "the wallet has less of {asset} on its chain than in the log: that discrepancy must be \
@@ -178,7 +192,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
     } else if asset.is_native() {
         wallet::Command::AddUtxo(utxo(state, active_wallet, seen)?)
     } else {
-        // The UTXO is added when its native coins are credited.
+        // The UTXO is added, with its tokens, when the deposit of its native asset is credited.
         return Ok(Events::default());
     };
     state.decide_wallet(wallet, command)
@@ -190,7 +204,7 @@ fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
         .map_err(|error: crate::TextError| Refusal::new(ErrorCode::DepositState, error.to_string()))
 }
 
-/// The deposits of tokens that were seen in the same output as these native coins.
+/// Returns the token deposits in the same output as the native asset deposit `native`.
 fn tokens_beside<'a>(
     state: &'a State,
     native: &DepositSeen,
@@ -198,14 +212,15 @@ fn tokens_beside<'a>(
     let network = native.asset.network();
     let tokens = state.policy()?.tokens.on(network).filter_map(|(asset, _)| {
         let id = DepositId::derive(network, &DepositSeen::place_in(&native.place, asset));
-        // A server could invent a token, and call it undone before observers look at it.
+        // Skip reverted deposits: a compromised server could invent a token deposit, and revert it
+        // before observers check it.
         let deposit = state.deposits.get(&id).filter(|_| state.has_deposit_in_block(id))?;
         Some((id, deposit.seen()?))
     });
     Ok(tokens.collect())
 }
 
-/// The tokens in the UTXO of a deposit of native coins that aren't credited yet.
+/// Returns the uncredited token deposits in the same UTXO as the native asset deposit `seen`.
 pub(crate) fn uncredited_tokens<'a>(
     state: &'a State,
     seen: &DepositSeen,
@@ -217,7 +232,7 @@ pub(crate) fn uncredited_tokens<'a>(
     Ok(tokens.filter(|(id, _)| state.deposit(*id).is_waiting()).collect())
 }
 
-/// The UTXO of a deposit of native coins, with the tokens that were seen in the same output.
+/// Builds the UTXO of a native asset deposit, including the tokens in the same output.
 fn utxo(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
     let tokens = tokens_beside(state, seen)?.into_iter();
     Ok(Utxo {
@@ -228,7 +243,8 @@ fn utxo(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo
     })
 }
 
-/// Takes back a deposit that isn't on its chain any more, even if the account can't cover it.
+/// Reverts a deposit that a reorg removed. If it was credited, debits the account even if that
+/// creates an overdraft.
 pub(super) fn revert(state: &State, id: DepositId) -> DecisionResult {
     let seen = seen(state, id)?;
     let events = state.decide_deposit(id, deposit::Command::Revert)?;

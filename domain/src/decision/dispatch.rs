@@ -1,15 +1,19 @@
-//! Asks single aggregates about commands, and collects their events for a decision.
+//! Sends commands to individual aggregates, and collects their events into one decision.
+//!
+//! An *aggregate* is the state of one entity, such as an account or a wallet. The other modules in
+//! `decision/` call `State::decide_*` for each aggregate that a command affects, and join the
+//! results with [`Events::and`]. An unknown ID resolves to the aggregate's initial state.
 
 use crate::{
     AccountId, Aggregate, DepositId, Event, KeyId, ProposalId, Refusal, SignerId, State, Stream,
     TransferId, WalletId, account, deposit, governance, key, proposal, signer, transfer, wallet,
 };
 
-/// The events of a decision. They are recorded together or not at all.
+/// The events of one decision, each with its stream. They are appended to the log atomically.
 #[derive(Default)]
 pub(crate) struct Events(pub(super) Vec<(Stream, Event)>);
 
-/// The events that follow from a command, or the rule that forbids it.
+/// The events that a command produces, or the reason for refusing it.
 pub(crate) type DecisionResult = Result<Events, Refusal>;
 
 impl Events {
@@ -17,7 +21,7 @@ impl Events {
         Self(vec![(stream, event.into())])
     }
 
-    /// Appends the events of another part of the same decision.
+    /// Appends the events from another part of the same decision.
     pub(crate) fn and(mut self, later: Self) -> Self {
         self.0.extend(later.0);
         self
@@ -34,8 +38,9 @@ impl FromIterator<Self> for Events {
     }
 }
 
-/// Returns the events by which the aggregate of this stream responds to a command. It knows nothing of the other events of
-/// the same decision.
+/// Decides a command on one aggregate, and assigns the resulting events to `stream`.
+///
+/// Nothing is applied, so the aggregate doesn't see other events of the same decision.
 pub(crate) fn decide_on<A: Aggregate>(
     stream: Stream,
     aggregate: &A,

@@ -1,4 +1,8 @@
-//! Freezes. One officer can set one, but only a quorum can lift it.
+//! Rules for freezes, which block payments from a wallet, for a client, to a destination, or
+//! everywhere.
+//!
+//! A single security officer can set a freeze, but only a quorum can lift it. Signers repeat these
+//! checks before they sign, so a freeze also stops transfers that are already approved.
 
 use super::{DecisionResult, decide_on};
 use crate::{
@@ -9,14 +13,15 @@ use crate::{
 };
 use uuid::Uuid;
 
+/// Sets a freeze on the authority of a single security officer.
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
     state.governance.in_force()?.require_role(set.user, Role::Officer)?;
     check_scope(state, &set.scope)?;
     decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
 }
 
-/// Refuses to freeze what doesn't exist, because the officer would believe that something is
-/// frozen.
+/// Refuses to freeze a wallet or client that doesn't exist, which would leave the officer believing
+/// that the intended target is frozen.
 fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     match scope {
         FreezeScope::Wallet(id) => state.active_wallet(*id).map(drop),
@@ -26,9 +31,9 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses a payment that a freeze covers, or whose fee a frozen client would pay.
+/// Refuses a payment that a freeze covers, including one whose fee a frozen client would pay.
 pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    // A freeze of a token's contract must not keep others' allowances for that token alive.
+    // Freezing a token's contract must not prevent revoking the allowances for that token.
     if intent.amount.is_zero()
         && intent.call.as_ref().is_some_and(|call| call.function.is_revocation())
     {
@@ -48,14 +53,18 @@ fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
     intent.payers().into_iter().try_for_each(check_payer)
 }
 
-/// Like [`check`], for a transfer's attempt with this purpose. A freeze of one member stops the payment of a batch. It
-/// doesn't stop its cancellation, because the money of the others would be frozen too.
+/// Checks freezes for a transfer's attempt. `returns` is the attempt's purpose, or `None` for the
+/// payment itself.
+///
+/// A freeze on one member blocks a batch's payment but not its cancellation, because that would
+/// freeze the other members' funds too.
 pub fn check_request(
     state: &State,
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
-    // A call of a frozen contract can be canceled, because the revocation of its allowance waits behind it.
+    // A call to a frozen contract can be canceled, because the revocation of its allowance is
+    // queued behind it.
     if request.is_call() && returns == Some(ReturnPurpose::Cancellation) {
         return check_payers(state, &request.intent);
     }

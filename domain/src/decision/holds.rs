@@ -1,5 +1,8 @@
-//! Holds: what accounts reserve for a transfer. A token and the fee for its payment are two holds, in
-//! two accounts.
+//! Places, raises, posts and releases the holds of a transfer.
+//!
+//! A *hold* reserves part of an account's balance until the transfer confirms or ends unpaid. A
+//! token transfer has two holds, in two accounts: one for the token and one for the fee in the
+//! native asset.
 
 use super::DecisionResult;
 use crate::{
@@ -14,7 +17,7 @@ fn holders(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
     if state.transfer(intent.transfer).is_batch() { BTreeSet::new() } else { intent.payers() }
 }
 
-/// Reserves each sum in the account that pays it.
+/// Places a hold for each amount in `sums`, on the account that pays in that asset.
 pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let place = |(&asset, &amount)| {
         let hold = account::Command::PlaceHold { transfer: intent.transfer, asset, amount };
@@ -23,22 +26,23 @@ pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> Deci
     sums.iter().map(place).collect()
 }
 
-/// Releases all holds, because the transfer came to nothing.
+/// Releases all holds of a transfer that ended without a payment.
 pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
     let void =
         |id| state.decide_account(id, account::Command::VoidHold { transfer: intent.transfer });
     holders(state, intent).into_iter().map(void).collect()
 }
 
-/// Raises the hold for the network's fee. `sums` is everything that the transfer reserves from
-/// now on.
+/// Raises the hold that covers the network fee. `sums` holds the transfer's new totals, not the
+/// increase.
 pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let amount = sums.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
     state.decide_account(intent.fee_account, raise)
 }
 
-/// Splits `paid` and `fee` between one account, which has reserved `hold`, and the institution.
+/// Splits `paid` and `fee` between account `id`, which pays at most its `hold`, and the
+/// institution, which bears the rest.
 fn split(
     request: &TransferRequest,
     id: AccountId,
@@ -47,11 +51,11 @@ fn split(
     fee: Amount,
 ) -> Charge {
     let intent = &request.intent;
-    // No account loses what an internal transfer moves.
+    // An internal transfer's amount stays in our custody, so no account is charged for it.
     let paid = if id == intent.account && request.internal.is_none() { paid } else { Amount::ZERO };
     let fee = if id == intent.fee_account { fee } else { Amount::ZERO };
     let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();
-    // After a reorg, another attempt can pay more than was reserved again.
+    // After a reorg, a different attempt can pay more than the restored hold.
     let own_paid = paid.min(hold);
     let own_fee = fee.min(intent.max_fee).min(rest(hold, own_paid));
     let institution_share =
@@ -60,7 +64,7 @@ fn split(
     Charge { account: id, transfer, wallet, paid: own_paid, fee: own_fee, institution_share }
 }
 
-/// Posts what a final transaction took.
+/// Debits a confirmed transaction's amount and fee, and releases the rest of the holds.
 pub(super) fn post(
     state: &State,
     request: &TransferRequest,
@@ -79,7 +83,7 @@ pub(super) fn post(
     holders(state, &request.intent).into_iter().map(post).collect()
 }
 
-/// Reserves again what a payment took, because a reorg undid it.
+/// Reverses a payment that a reorg reverted, and puts the refunded amounts back on hold.
 pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let restore = |id| {

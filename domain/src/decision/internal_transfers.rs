@@ -1,6 +1,10 @@
-//! Internal transfers: within a wallet, from a rotated wallet to its successor, or to a colder wallet.
-//! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
-//! all of them may cost.
+//! Rules for internal transfers: sweeps, consolidations and gas top-ups within a wallet, key
+//! rotation transfers to a wallet's successor, and rebalancing to a colder wallet.
+//!
+//! The server requests them without an individual approval. To bound what a compromised server can
+//! waste, each must go to one of our own addresses and be worth its fee, and a quorum caps their
+//! total cost. The cap comes from the wallet's approved rotation, or else from the network's *gas
+//! station*: the policy's fee account, max fee and daily budget.
 
 use super::{DecisionResult, Events, calls, freeze, holds, max_balance, own_node, wallets};
 use crate::{
@@ -22,25 +26,29 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 
-/// What the internal transfers of a wallet may cost now, who pays, and where they go.
+/// The limits that currently apply to a wallet's internal transfers: their cost, who pays, and
+/// their destination.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InternalTransferLimits {
-    /// The proposal that rotated the wallet. `None` if the policy's gas station allows its moves.
+    /// The proposal that approved the wallet's key rotation, or `None` if the limits come from the
+    /// policy's gas station.
     pub rotation: Option<ProposalId>,
-    /// The wallet that collects everything: the successor, or the same wallet.
+    /// The wallet that receives the funds: the successor in a rotation, and otherwise the same
+    /// wallet.
     pub to: WalletId,
     /// The institution's account that pays the fees.
     pub account: AccountId,
-    /// For one internal transfer.
+    /// The maximum fee of one internal transfer.
     pub max_fee: Amount,
-    /// For all internal transfers of a rotation, or of a day.
+    /// The maximum total cost for the rotation, or per day.
     pub total: Amount,
-    /// What moves were authorized to cost so far.
+    /// How much of `total` has been authorized so far.
     pub budget: FeeBudget,
 }
 
 impl InternalTransferLimits {
-    /// Refuses a wallet whose moves nobody has agreed to.
+    /// Returns a wallet's limits at `now`. Refuses if it has no approved rotation and its network
+    /// has no gas station.
     pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
         let wallet = state.active_wallet(id)?;
         if let Some(approved) = &wallet.rotation {
@@ -75,7 +83,8 @@ pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation
     })
 }
 
-/// Requests an internal transfer, which counts towards the budget of the day of `now`.
+/// Validates and records an internal transfer, and places a hold for its fee. It counts toward the
+/// budget as of `now`.
 pub(super) fn request(
     state: &State,
     requested: &InternalRequested,
@@ -90,7 +99,7 @@ pub(super) fn request(
     if !intent.is_on(wallet.network) {
         return refuse(format!("the wallet is on {}", wallet.network));
     }
-    // Nobody approves it, so it must not pay anybody's invoice.
+    // It has no approval, so it must not pay an invoice.
     if intent.request.is_some() {
         return ErrorCode::PaymentRequest.refuse("an internal transfer can't pay an invoice");
     }
@@ -120,7 +129,8 @@ pub(super) fn request(
     Ok(events.and(holds::place(state, intent, &intent.fee_alone())?))
 }
 
-/// Refuses the cancellation of an internal transfer that the budget has no room for any more. Other transfers pass.
+/// Refuses to cancel an internal transfer if the fee budget no longer covers that. Other transfers
+/// pass.
 pub(super) fn check_budget(
     state: &State,
     request: &TransferRequest,
@@ -140,7 +150,7 @@ pub(super) fn check_budget(
     budget.check_cancellation(intent.transfer, total)
 }
 
-/// Checks that an internal transfer goes where the wallet's funds may go, and is worth it.
+/// Checks that an internal transfer has a permitted destination and is worth its fee.
 fn check_destination(
     state: &State,
     wallet: &ActiveWallet,
@@ -159,7 +169,7 @@ fn check_destination(
     }
 }
 
-/// Refuses to move anything to a wallet whose key is quarantined, because an attacker may have it.
+/// Refuses a receiving wallet whose key is not active. An attacker may hold a quarantined key.
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
         Refusal::new(
@@ -170,12 +180,14 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
     state.key(to.key).active().map(drop).map_err(unusable)
 }
 
-/// Whether it brings what is above a max balance to a colder wallet. The rest of its UTXOs returns.
+/// Returns whether the transfer moves the excess over a max balance to a colder wallet. Unlike
+/// other internal transfers, it can have change.
 fn goes_to_colder(requested: &InternalRequested) -> bool {
     requested.internal.rotation.is_none() && requested.internal.to != requested.intent.wallet
 }
 
-/// Whether a wallet collects at this address what belongs to no client.
+/// Returns whether `path` is where a wallet pools funds that belong to no particular client: a
+/// change address on UTXO networks, and otherwise the omnibus address.
 pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
     if network.funds().has_utxos() {
         path.branch == Branch::Change
@@ -184,9 +196,12 @@ pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
     }
 }
 
-/// Returns the client's address to which an internal transfer brings gas: native coins, for the fee of moving a
-/// token from there. Returns `None` if the internal transfer brings funds to `collecting_wallet`. Refuses all other
-/// destinations. The log says whose the destination is, and signers derive it again.
+/// Validates an internal transfer's destination, and returns its path if the transfer is a gas
+/// top-up: native asset sent to a deposit address to pay for sweeping a token.
+///
+/// Returns `None` if the transfer pools funds in `collecting_wallet`, and refuses any other
+/// destination. Ownership of the address is taken from the log here, and signers verify it by
+/// deriving the address again.
 fn gas_for(
     state: &State,
     requested: &InternalRequested,
@@ -201,17 +216,20 @@ fn gas_for(
     let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
         (is_collected && is_own(intent.network(), path), None)
     } else if path == AddressPath::OMNIBUS {
-        // Funds are collected at the wallet's omnibus address, unless they are there already.
+        // Funds are swept to the omnibus address, unless they are already there.
         (is_collected && !(stays && *from == AddressPath::OMNIBUS), None)
     } else {
-        // A client's address gets only gas, and only from the same wallet's omnibus address.
+        // A deposit address may receive only gas, and only from the same wallet's omnibus address.
         (stays && *from == AddressPath::OMNIBUS, Some(path))
     };
     if is_allowed { Ok(gas_address) } else { nowhere() }
 }
 
-/// Allows gas only where a token waits to be swept, once for each credited deposit. Gas and fee
-/// together stay within the max fee and the budget, so that whoever steals the server can't spread much.
+/// Allows a gas top-up only where a token is waiting to be swept, and only once per credited
+/// deposit.
+///
+/// The gas plus its fee must fit within the max fee and the budget, so that a compromised server
+/// can't scatter significant funds.
 fn check_gas(
     state: &State,
     wallet: &ActiveWallet,
@@ -234,8 +252,9 @@ fn check_gas(
     }
 }
 
-/// Checks that an internal transfer is worth its fee. Of native coins, at least 20 times the max fee must arrive.
-/// For a token, the policy names the least amount, and the fee is paid in native coins.
+/// Checks that an internal transfer is worth its fee. For the native asset, at least 20 times the
+/// max fee must arrive. For a token, whose fee is paid in the native asset, the policy sets a
+/// minimum amount.
 fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Intent { asset, amount, subtract_fee, max_fee, .. } = *intent;
     if asset.is_native() {
@@ -255,7 +274,7 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
     refuse(format!("only tokens of the policy are swept, without a fee out of the amount{least}"))
 }
 
-/// Checks that the internal transfer spends funds that are free.
+/// Checks that the funds to spend are unreserved and cover the amount.
 fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(), Refusal> {
     let InternalRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
         requested;
@@ -285,7 +304,8 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
     Ok(())
 }
 
-/// Checks that the rotation or the policy in force still allows an internal transfer.
+/// Checks that the rotation or the current policy still allows an internal transfer. Signers call
+/// this before they sign.
 pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let Some(internal) = &request.internal else { return Ok(()) };
     let intent = &request.intent;
@@ -311,7 +331,8 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     ))
 }
 
-/// Checks that an internal transfer spends the UTXOs that it was requested with.
+/// Checks that an attempt of an automatic internal transfer spends exactly the UTXOs in its
+/// request.
 pub(super) fn check_utxos(
     request: &TransferRequest,
     outpoints: &[OutPoint],
@@ -332,7 +353,8 @@ pub(super) fn check_utxos(
     }
 }
 
-/// Returns the internal transfer if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
+/// Returns the internal transfer if its destination must be credited. That excludes a
+/// consolidation, whose output is recorded as change, and an allowance, which moves no funds.
 fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTransfer> {
     request
         .internal
@@ -340,7 +362,7 @@ fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTran
         .filter(|internal| !request.is_consolidation() && internal.allows.is_none())
 }
 
-/// Adds what a final move moved to the destination's wallet.
+/// Credits a confirmed internal transfer to the receiving wallet. Does nothing for other transfers.
 pub(super) fn arrive(
     state: &State,
     request: &TransferRequest,
@@ -351,7 +373,8 @@ pub(super) fn arrive(
         return Ok(Events::default());
     };
     let from = request.intent.wallet;
-    // The tokens in the same UTXOs move along. Those of a refill return with its change.
+    // Tokens in the spent UTXOs move along with them, except in a refill, where they return with
+    // the change.
     let tokens = if request.is_automatic() {
         state.active_wallet(from)?.funds.reserved_tokens(request.intent.transfer)
     } else {
@@ -371,7 +394,7 @@ pub(super) fn arrive(
     Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
 }
 
-/// Returns the amount that has moved, and the tokens in the same UTXOs.
+/// Returns the paid amount, followed by the tokens that moved in the same UTXOs.
 fn with_tokens(
     request: &TransferRequest,
     paid: Amount,
@@ -381,7 +404,8 @@ fn with_tokens(
     std::iter::once((request.intent.asset, paid)).chain(tokens).collect()
 }
 
-/// Records in the books that these amounts have moved between two wallets.
+/// Posts the journal entries that move these amounts from wallet `credit` to wallet `debit`. A
+/// transfer within one wallet needs none.
 fn post_transfer(
     state: &State,
     request: &TransferRequest,
@@ -408,7 +432,7 @@ fn post_transfer(
     moved.iter().map(post).collect()
 }
 
-/// Takes an internal transfer back, because a reorg undid it.
+/// Reverses [`arrive`] after a reorg reverted the internal transfer.
 pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
@@ -434,7 +458,8 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
     Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
 }
 
-/// Whether this place on a chain is one of our moves, and so nobody's deposit.
+/// Returns whether the on-chain location `place`, such as `txid:vout`, belongs to one of our
+/// internal transfers, and so is not a deposit.
 pub(super) fn is_internal_transfer(state: &State, network: Network, place: &str) -> bool {
     state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
 }

@@ -1,5 +1,8 @@
-//! Backups of shares and drills with them, as signers report them. Old reports are refused, because
-//! they prove nothing about today.
+//! Records signers' signed reports of key share backups and recovery drills.
+//!
+//! In a *backup*, a signer splits its share into shards for security officers. In a *drill*, it
+//! checks that their shards still reconstruct the share. Stale reports are refused, because they
+//! prove nothing about the present.
 
 use super::{DecisionResult, check_trusted, signers};
 use crate::{
@@ -10,10 +13,11 @@ use crate::{
 /// How far a signer's clock may be ahead of the log's, in seconds.
 const MAX_AHEAD_S: u64 = 600;
 
-/// How old a report may be when it is recorded, in seconds. Users carry it from the signer by
-/// hand.
+/// The maximum age of a report when it is recorded, in seconds. Generous, because users carry
+/// reports from the signer by hand.
 const MAX_REPORT_AGE_S: u64 = 7 * 86_400;
 
+/// Refuses a report that is dated in the future or is stale.
 fn check_time(taken_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if taken_at > now.plus_seconds(MAX_AHEAD_S) {
         let reason = format!("the signer dated it {taken_at}, but it is only {now}");
@@ -26,7 +30,7 @@ fn check_time(taken_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks that the signer signed the report, and that nobody has quarantined it.
+/// Checks that the signer signed the report and is not quarantined.
 fn check_report(
     state: &State,
     signer: SignerId,
@@ -39,6 +43,7 @@ fn check_report(
     check_trusted(state, [&signer])
 }
 
+/// Records a backup. Every shard holder must be a user in the governance configuration.
 pub(super) fn back_up(
     state: &State,
     id: KeyId,
@@ -58,6 +63,7 @@ pub(super) fn back_up(
     state.decide_key(id, key::Command::BackUp(backed_up))
 }
 
+/// Records a recovery drill.
 pub(super) fn drill(
     state: &State,
     id: KeyId,

@@ -1,6 +1,10 @@
-//! Changes of a key's shares, for example because a signer is replaced. All participants get new shares
-//! of the same key, so its addresses stay, and the share of a dropped participant no longer combines with theirs. The
-//! old shares stay in use until every new participant has confirmed its own.
+//! Rules for changing a threshold key's shares: a *refresh* keeps the participants, and a *reshare*
+//! adds or drops some.
+//!
+//! Every participant gets a new share of the same key, so addresses don't change, and a dropped
+//! participant's share no longer combines with the others. A quorum approves the change, and the
+//! old shares stay in use until every new participant has confirmed its own. *Helpers* are the
+//! existing participants that compute a joining signer's share.
 
 use super::{
     DecisionResult,
@@ -15,9 +19,10 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Returns the change that drops and adds these signers. The one that joins gets the number of a
-/// dropped share, or the lowest free one. As many of the other participants as must sign help to make
-/// the shares.
+/// Plans a change that drops the signers in `dropped` and adds `joining`.
+///
+/// The joining signer takes a dropped participant's index, or else the lowest free one. The helpers
+/// are the first `threshold` remaining participants that are not quarantined.
 pub fn planned_change(
     state: &State,
     key: KeyId,
@@ -36,8 +41,10 @@ pub fn planned_change(
     Ok(KeyChange { key, dropped, joining, helpers })
 }
 
-/// Returns the change that restores a lost share from officers' shards of its backup, without help
-/// from other participants. The signer that joins can be the one that lost it, with a new disk.
+/// Plans a change that restores a lost share from the security officers' backup shards, without
+/// helpers.
+///
+/// `joining` may equal `lost`, if that signer has a new disk.
 pub fn restoring_change(
     state: &State,
     key: KeyId,
@@ -52,7 +59,8 @@ pub fn restoring_change(
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
 }
 
-/// Checks that all new participants are in the governance configuration, and that nobody has quarantined them.
+/// Checks that all participants after the change are enrolled, suit the key's protocol and are not
+/// quarantined.
 fn check_new_participants(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let governance = state.governance.in_force()?;
@@ -62,8 +70,8 @@ fn check_new_participants(state: &State, change: &KeyChange) -> Result<(), Refus
     signers::check_trusted(state, after.values())
 }
 
-/// Refuses to just drop a quarantined participant if the policy requires another key after a compromise,
-/// because a stolen share may reveal the key.
+/// Refuses to merely drop a quarantined participant if the policy requires key rotation after a
+/// compromise, because a stolen share may help to reveal the key.
 fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let policy = state.policy()?;
@@ -84,18 +92,20 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses new participants if a wallet would then be warmer than its tier says.
+/// Refuses participants that would make the key's wallet warmer (more exposed) than its tier
+/// allows.
 fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let Some(wallet) = active.wallet else { return Ok(()) };
     let tier = state.active_wallet(wallet)?.tier;
-    // Until the change is complete, the old participants can sign.
+    // The old participants count too, because they can sign until the change completes.
     let mut signers = active.all_signers();
     signers.extend(change.participants_after(active)?.into_values());
     tiers::check(state, active, tier, signers)
 }
 
-/// Checks a change before each try, because signers, admitted builds and the policy can change after its approval.
+/// Validates a change. Runs again before each retry, because signers, admitted builds and the
+/// policy can change after its approval.
 fn check_change(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     check_new_participants(state, change)?;
@@ -104,6 +114,7 @@ fn check_change(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     check_tier(state, change)
 }
 
+/// Validates a change, and opens the proposal to approve it.
 pub(super) fn request(
     state: &State,
     new_proposal: NewProposal,
@@ -120,6 +131,7 @@ pub(super) fn request(
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
 
+/// Restarts an approved change after a failure, with a new set of helpers.
 pub(super) fn retry(
     state: &State,
     id: KeyId,
@@ -133,7 +145,7 @@ pub(super) fn retry(
     state.decide_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }
 
-/// Checks that a participant confirmed its share with the identity key that the governance configuration lists.
+/// Checks that a participant's confirmation is signed with its enrolled identity key.
 fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let EpochConfirmed { signer, epoch, public_key, public_package, signature } = confirmed;
@@ -151,6 +163,8 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> R
     ErrorCode::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
 }
 
+/// Records that a participant has stored its new share. The last confirmation switches the key to
+/// the new shares and fulfills the proposal.
 pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> DecisionResult {
     let active = state.key(id).existing()?;
     check_confirmation(state, id, &confirmed)?;
@@ -164,10 +178,12 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
     Ok(events)
 }
 
+/// Abandons an approved change, and voids its proposal.
 pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let active = state.key(id).existing()?;
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
-        // Otherwise its proposal could not be voted on or canceled any more.
+        // Failing an unapproved change would leave a proposal that can be neither voted on nor
+        // canceled.
         let reason = "no approved change is under way: cancel the proposal if one awaits approval";
         return ErrorCode::KeyState.refuse(reason);
     };

@@ -1,5 +1,7 @@
-//! Labels of wallets, signers, clients and accounts. Approvers rely on those of wallets and
-//! signers. So only a quorum can change them once they are given, and no two in use have the same.
+//! Rules for labels: the display names of wallets, signers, clients and accounts.
+//!
+//! Approvers rely on the labels of wallets and signers in approval messages. So once such a label
+//! is set, only a quorum can change it, and no two wallets or signers in use may share one.
 
 use super::{DecisionResult, decide_on};
 use crate::{
@@ -9,7 +11,7 @@ use crate::{
     policy::Label,
 };
 
-/// Gives a label that needs no quorum, and so names no proposal.
+/// Sets a label on the authority of a single initiator, without a proposal.
 pub(super) fn change(
     state: &State,
     labeled: LabelTarget,
@@ -20,7 +22,7 @@ pub(super) fn change(
     record(state, LabelChanged { labeled, label, proposal: None })
 }
 
-/// Gives a label, as its proposal or an initiator asks.
+/// Checks that the target exists, and sets its label. Used both with and without a proposal.
 pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
     match changed.labeled {
         LabelTarget::Wallet(id) => {
@@ -40,12 +42,14 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
     decide(state, changed)
 }
 
+/// Sets a label without checking that its target exists.
 pub(super) fn decide(state: &State, changed: LabelChanged) -> DecisionResult {
     check(state, changed.labeled, &changed.label)?;
     decide_on(Stream::Labels, &state.labels, changed)
 }
 
-/// Refuses the label of another wallet or signer that is in use, because approvers could take one for the other.
+/// Refuses a label that another wallet or signer in use already has, because approvers could
+/// confuse the two.
 pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), Refusal> {
     let is_other = |(other, other_label): &(LabelTarget, &Label)| {
         *other_label == label
@@ -53,7 +57,7 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
             && other.kind() == labeled.kind()
             && is_in_use(state, *other)
     };
-    // Clients and accounts come last, and there can be a million.
+    // Stop before clients and accounts, which sort last and can number a million.
     let mut wallets_and_signers = state.labels.all().take_while(|(other, _)| other.is_relied_on());
     if labeled.is_relied_on()
         && let Some((other, _)) = wallets_and_signers.find(is_other)
@@ -64,6 +68,8 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
     Ok(())
 }
 
+/// Returns `false` for a wallet that is rotated or unknown and for a signer that is not enrolled,
+/// whose labels may be reused.
 fn is_in_use(state: &State, labeled: LabelTarget) -> bool {
     match labeled {
         LabelTarget::Wallet(id) => {

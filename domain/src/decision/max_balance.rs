@@ -1,7 +1,9 @@
-//! Max balances keep most money in colder wallets. A wallet with more than `max` of an asset sends
-//! what is above `keep` to a colder wallet. Nobody approves that, because it pays nobody. If the
-//! wallet has less than `low`, the server asks the colder wallet's quorum to refill it up to
-//! `keep`.
+//! Rebalancing between wallet tiers, which keeps most funds in colder wallets.
+//!
+//! The policy can give a wallet a [`MaxBalance`] for each asset. Above `max`, the server moves
+//! everything beyond `keep` to the named colder wallet. That needs no approval, because the funds
+//! stay within the institution. Below `low`, the server proposes a *refill* up to `keep`, which the
+//! colder wallet's quorum must approve. This module validates both kinds of request.
 
 use super::{DecisionResult, internal_transfers, proposal::NewProposal, request};
 use crate::{
@@ -15,7 +17,12 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 
-/// Returns the max balance of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
+/// Returns the max balance that the policy sets for `asset` in a wallet, if any.
+///
+/// # Errors
+///
+/// Refuses if either wallet is not active, if `asset` is a token on a UTXO network, or if the
+/// configured colder wallet is not in a colder tier on the same network.
 pub fn max_balance_of(
     state: &State,
     id: WalletId,
@@ -45,7 +52,7 @@ pub fn max_balance_of(
     ErrorCode::WalletTier.refuse(reason)
 }
 
-/// Whether an internal transfer of this asset from the wallet to its colder one is already under way.
+/// Whether a transfer of the excess from wallet `id` to its colder wallet is already in flight.
 pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
     state.transfers_from(id).any(|(_, request)| {
         request.internal.as_ref().is_some_and(|internal| internal.to == max_balance.colder)
@@ -53,8 +60,10 @@ pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -
     })
 }
 
-/// Checks that an internal transfer brings only what is above the wallet's max balance to its colder wallet. A second one
-/// must wait until the first is over, because its funds may not be reserved yet.
+/// Checks that an internal transfer moves only the excess over the max balance, and only to the
+/// configured colder wallet.
+///
+/// Only one may be in flight at a time, because an earlier one may not have reserved its funds yet.
 pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Result<(), Refusal> {
     let InternalRequested { intent, internal } = requested;
     let max_balance = max_balance_of(state, intent.wallet, intent.asset)?;
@@ -76,7 +85,7 @@ pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Resu
     ))
 }
 
-/// Whether users are asked to refill a wallet, or the refill is on its way.
+/// Whether a refill of `asset` into wallet `id` is awaiting approval or in flight.
 pub fn is_being_refilled(state: &State, id: WalletId, asset: Asset) -> bool {
     let mut open_requests =
         state.open_transfers.iter().filter_map(|id| state.transfers.get(id)?.request());
@@ -86,7 +95,8 @@ pub fn is_being_refilled(state: &State, id: WalletId, asset: Asset) -> bool {
     })
 }
 
-/// Lets the server ask the colder wallet's quorum to refill a wallet that runs low.
+/// Decides the server's request to refill wallet `to` from its colder wallet, whose quorum must
+/// approve it. The network's gas station account pays the fee.
 pub(super) fn refill(
     state: &State,
     intent: &Intent,

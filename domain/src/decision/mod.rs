@@ -1,9 +1,12 @@
-//! Decides commands. A command can concern several aggregates: a request for a payment needs a
-//! transfer, a hold in an account, and a proposal. Each module here has the rules of one topic. It
-//! asks every aggregate that the command concerns, and returns all events together.
+//! The write path of the domain: [`decide`] turns a command into events, or refuses it.
 //!
-//! Signers and auditors call these functions again for each entry. So the result may depend only on
-//! the state, the command and the entry's date.
+//! One command can span several aggregates. A withdrawal request, for example, creates a transfer,
+//! places a hold on an account and opens a proposal (a request for a quorum's approval). Each
+//! submodule implements the rules of one topic: it runs a command on every aggregate involved and
+//! returns the combined events, which are stored as one log entry.
+//!
+//! Signers and auditors re-run these functions for every entry, so a result must depend only on the
+//! state, the command and the entry's timestamp.
 
 mod accounts;
 pub(crate) mod batch;
@@ -76,8 +79,14 @@ use crate::{
 };
 use proposal::NewProposal;
 
-/// Decides a command on the state of the log, and returns its events in their order. There are none if it changes
-/// nothing. `now` is the date of the entry, which the server takes from its clock.
+/// Decides `command` against `state`, and returns the resulting events in the order to apply them.
+///
+/// The list is empty if the command changes nothing, such as an idempotent retry. `now` is the
+/// timestamp of the log entry, which the server takes from its clock.
+///
+/// # Errors
+///
+/// Returns a [`Refusal`] if the command breaks a rule. No events result in that case.
 pub fn decide(
     state: &State,
     command: Command,
@@ -90,7 +99,8 @@ pub fn decide(
     Ok(events)
 }
 
-/// Checks the ids that a command gives to a new transfer and a new proposal.
+/// Validates the IDs that a command assigns to a new transfer or proposal: they must be newer than
+/// the pruned ones, and match the order's external ID if there is one.
 fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(), Refusal> {
     use Command as C;
     if let C::RequestTransfer { intent, .. }
@@ -119,12 +129,13 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
     Ok(())
 }
 
+/// Dispatches a command to the module or aggregate that decides it.
 #[expect(clippy::too_many_lines, reason = "one arm for each command, and nothing else")]
 fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult {
     use Command as C;
     match command {
         C::Initialize(initialized) => initialize_log(state, initialized),
-        // The certificate must directly follow the entry from which the quorum lets the log go on.
+        // The certificate must name the current head as the entry from which the log continues.
         C::RollBackLog(certificate) => {
             state.decide_governance(governance::Command::RollBack { certificate, head: state.head })
         }
@@ -285,7 +296,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
     }
 }
 
-/// Enrolls every signer that the governance configuration names.
+/// Decides the genesis entry: installs the governance configuration and enrolls its signers.
 fn initialize_log(state: &State, initialized: governance::Initialized) -> DecisionResult {
     let signers = initialized.governance.signers.clone();
     let governance_events =

@@ -1,6 +1,12 @@
-//! The server's word about a blockchain isn't enough where a lie would bring it money. Deposits, credits of discrepancies,
-//! the end of payments and proofs of reserves wait until as many observers agree as the policy requires. Signers
-//! decide every entry again, so they stop if the server doesn't wait.
+//! Requires independent confirmation of on-chain facts wherever a compromised server could profit
+//! from misreporting them.
+//!
+//! An *observer* is a service account that compares the log with its own chain nodes and signs an
+//! [`Attestation`] of the facts that match. Deposits, credits of discrepancies, transfer outcomes
+//! and proofs of reserves are blocked until as many observers have attested as the policy requires.
+//! A quorum of compliance officers can stand in for them, except in a proof of reserves.
+//!
+//! Signers re-run every decision, so they halt if the server skips one of these checks.
 
 use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
 use crate::{
@@ -15,7 +21,8 @@ use crate::{
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Records what an observer has signed, as far as something waits for it.
+/// Verifies an observer's attestation, and records those of its facts that still need this
+/// observer.
 pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) -> DecisionResult {
     let Attestation { facts, signed } = attestation;
     let invalid = |reason: String| Refusal::new(ErrorCode::AttestationInvalid, reason);
@@ -32,7 +39,8 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
         return Err(invalid(format!("an attestation has at most {MAX_FACTS} facts")));
     }
     check_time(signed.at, now, ErrorCode::AttestationInvalid)?;
-    // The hashes come from this log, so a signature about another block, log or policy doesn't verify.
+    // The hashes are recomputed from this log, so a signature over a different block, log or policy
+    // fails to verify.
     let mut contents = BTreeMap::new();
     for fact in facts {
         let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
@@ -46,6 +54,8 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
     Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
 }
 
+/// Returns the event that records `author`'s confirmation of `facts`, or no event if `facts` is
+/// empty.
 pub(crate) fn record(author: ObservedBy, facts: BTreeSet<AttestedFact>) -> Events {
     if facts.is_empty() {
         return Events::default();
@@ -54,8 +64,10 @@ pub(crate) fn record(author: ObservedBy, facts: BTreeSet<AttestedFact>) -> Event
     Events::one(Stream::Reconciliation, observed)
 }
 
-/// Returns a hash of all that the log says about a fact, with the confirmations that the policy requires. Observers
-/// sign it. `None` if the log doesn't say so, or not any more.
+/// Returns the digest that observers sign for `fact`.
+///
+/// It covers everything that the log records about the fact, and the confirmations that the policy
+/// requires. Returns `None` if the log does not, or no longer, assert the fact.
 pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
     match fact {
         AttestedFact::Deposit(id) => {
@@ -86,7 +98,8 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
         }
         AttestedFact::Reserve { epoch, wallet } => {
-            // Observers compare the chain with today's log. The epoch still counts what a reorg has undone.
+            // Observers compare the chain with the current log, but the proof of reserves still
+            // counts funds that the reorg reverted.
             if state.reconciliation.attestations.had_reorg(wallet) {
                 return None;
             }
@@ -96,9 +109,12 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
     }
 }
 
-/// Returns what the log has at an address, with the deposits that wait for compliance. A surplus is what the chain has
-/// beyond that. `None` while a deposit there waits for its confirmations, or a transfer is in doubt, because either could
-/// look like a surplus. This searches a week's deposits, which is rare enough.
+/// Returns the balance that the log records at an address, including deposits pending screening.
+/// Any on-chain balance beyond it is a surplus.
+///
+/// Returns `None` while a deposit to the address is still confirming or a transfer's outcome is
+/// unverified, because either could look like a surplus. This scans a week of deposits, which is
+/// acceptable because it runs rarely.
 fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
     let active_wallet = state.active_wallet(wallet).ok()?;
     let path = active_wallet.addresses.get(address)?.path;
@@ -119,7 +135,9 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
     Some(booked)
 }
 
-/// Whether only the server says that a payment has left an address, or that an internal transfer hasn't arrived there yet.
+/// Whether the address's balance depends on a transfer whose outcome only the server vouches for:
+/// an outgoing payment that was reverted or is not yet attested, or an incoming internal transfer
+/// that is not yet confirmed.
 fn has_doubtful_transfer(
     state: &State,
     wallet: WalletId,
@@ -139,8 +157,8 @@ fn has_doubtful_transfer(
     })
 }
 
-/// Hashes the content together with the wallet's network and key, because a hostile server could show an observer a log
-/// in which the same ids mean something else.
+/// Hashes `content` with the wallet's network, public key and confirmation depths. IDs alone are
+/// not enough: a compromised server could show an observer a log in which they mean something else.
 fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -> Option<Digest> {
     let active_wallet = state.active_wallet(wallet).ok()?;
     let network = active_wallet.network;
@@ -151,7 +169,8 @@ fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -
     serde_json::to_vec(&hashed).ok().map(|bytes| Digest::sha256(&bytes))
 }
 
-/// Returns the attempts of a fact about a transfer, unless another attempt has followed.
+/// Returns the attempts that an [`AttestedFact::Unpaid`] refers to, or `None` if a later attempt
+/// has made the fact stale.
 fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
     let AttestedFact::Unpaid { transfer, attempt } = fact else { return None };
     let attempts = state.transfers.get(&transfer)?.attempts()?;
@@ -165,7 +184,8 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         let active_wallet = state.active_wallet(wallet).ok()?;
         Some(policy.observers_of_wallet(wallet, active_wallet, asset))
     };
-    // A false outcome of an internal transfer leaves a surplus in one of its two wallets, which a quorum could credit.
+    // Misreporting an internal transfer's outcome leaves a surplus in one of its two wallets, which
+    // a quorum could then credit. So the stricter wallet's requirement applies.
     let for_transfer = |request: &TransferRequest| {
         let intent = &request.intent;
         let receiver = request.internal.as_ref().map(|internal| internal.to);
@@ -173,7 +193,7 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         wallets.filter_map(|wallet| for_wallet(wallet, intent.asset)).max()
     };
     match fact {
-        // Observers look at the transactions of a batch once for all members.
+        // A batch's transactions are attested once for the batch, not for each member.
         AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. }
             if state.transfer(id).batch().is_some() =>
         {
@@ -204,12 +224,13 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     }
 }
 
+/// Whether a quorum of compliance officers has confirmed the fact in place of the observers.
 fn have_officers_approved(state: &State, fact: AttestedFact) -> bool {
     let authors = state.reconciliation.attestations.authors(fact);
     authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)))
 }
 
-/// Returns how many more observers must agree about a fact.
+/// Returns how many more observers must attest `fact`: 0 if compliance officers have confirmed it.
 pub fn missing_observers(state: &State, fact: AttestedFact) -> usize {
     if have_officers_approved(state, fact) {
         return 0;
@@ -218,13 +239,13 @@ pub fn missing_observers(state: &State, fact: AttestedFact) -> usize {
     usize::from(required(state, fact).unwrap_or_default()).saturating_sub(agreed)
 }
 
-/// Whether the fact needs more observers, and this one hasn't agreed yet.
+/// Whether `fact` needs more attestations and `observer` has not yet given one.
 pub fn awaits_observer(state: &State, fact: AttestedFact, observer: UserId) -> bool {
     let authors = state.reconciliation.attestations.authors(fact);
     missing_observers(state, fact) > 0 && !authors.contains(&ObservedBy::Observer(observer))
 }
 
-/// Refuses until enough observers have agreed about the fact.
+/// Refuses until enough observers have attested `fact`.
 pub(crate) fn check(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     let reason = match missing_observers(state, fact) {
         0 => return Ok(()),
@@ -234,16 +255,24 @@ pub(crate) fn check(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     ErrorCode::ObserversMissing.refuse(reason)
 }
 
-/// Refuses to free a transfer's money, or to let a payment follow that nothing but time excludes, until observers agree
-/// that its attempts so far can't pay.
+/// Refuses until enough observers have attested that none of the transfer's attempts has paid or
+/// still can.
+///
+/// Call it before releasing the transfer's funds, and before authorizing a new transaction where
+/// only expiry rules out the previous one.
 pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Refusal> {
     AttestedFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
 }
 
-/// Refuses to credit or hold a deposit until observers agree about it.
+/// Checks that enough observers have attested a deposit for it to be credited or held.
+///
+/// # Errors
+///
+/// [`ErrorCode::ObserversMissing`] while attestations are missing. Also if the deposit needs
+/// observers and [`is_from_unrecorded_payment`], until compliance officers have confirmed it.
 pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
     let seen = deposits::seen(state, id)?;
-    // The wallet gets a UTXO together with its tokens, so these must be real too.
+    // A UTXO enters the wallet together with its tokens, so those must be attested too.
     for (token, _) in deposits::uncredited_tokens(state, seen)? {
         check(state, AttestedFact::Deposit(token))?;
     }
@@ -260,9 +289,11 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
     Ok(())
 }
 
-/// Whether an address of ours paid the deposit with a transaction that the log lacks. A server could hide the signature
-/// of an internal transfer, such as gas for a client's address, and have the client credited with it. On networks with
-/// UTXOs, moves pay no deposit address.
+/// Whether the deposit came from one of our own addresses, in a transaction that the log lacks.
+///
+/// A compromised server could withhold the signature of an internal transfer, such as a gas top-up
+/// of a client's address, and have the client credited with it. Always `false` on UTXO networks,
+/// where internal transfers never pay a deposit address.
 pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let Some(network) = state.network_of(seen.wallet) else { return false };
     let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.place));
@@ -275,7 +306,8 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
             .any(|sender| state.is_own_address(network, sender))
 }
 
-/// Checks that compliance officers can be asked about the fact, because it waits for observers.
+/// Checks that `fact` is eligible for manual confirmation by compliance officers: it requires
+/// observers, is not part of a proof of reserves, and has not been confirmed that way already.
 pub(crate) fn check_open_to_officers(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     let reason = if matches!(fact, AttestedFact::Reserve { .. }) {
         "a proof of reserves counts only what observers have seen"

@@ -1,7 +1,12 @@
-//! Limits for the institution's own Lightning node: how much it may have, and with whom it may open channels.
+//! Limits on the institution's own Lightning node: how much it may hold, and which peers it may
+//! open channels to. The deposit, withdrawal, book transfer and reorg decisions call these checks.
 //!
-//! Its money is the institution's own, up to a max balance, so clients' bitcoin is never in a channel. A deposit over
-//! Lightning is covered by bitcoin that the institution has elsewhere.
+//! The node holds only the institution's funds, up to the wallet's max balance, so clients' bitcoin
+//! is never in a channel. A client's Lightning deposit is *covered*: backed by bitcoin that the
+//! institution owns elsewhere, in the account that the policy names as the network's gas station.
+//!
+//! *Room* is how much more the node may receive. A *refill* is an on-chain payment to the node's
+//! funding address. The *gate* is the service that runs beside the node and reports its payments.
 
 use crate::{
     AccountId, Address, AddressPath, Amount, DepositId, ErrorCode, Intent, Network, Refusal, State,
@@ -12,10 +17,10 @@ use crate::{
     wallet::{ActiveWallet, OutPoint},
 };
 
-/// Leaves only the wallet's max balance as a limit.
+/// A `limit` for [`room_up_to`] under which only the wallet's max balance applies.
 const UNLIMITED: Amount = Amount::MAX;
 
-/// The policy's gas station of a network, and what it says about the institution's node there.
+/// Returns the policy's gas station for `network`, and its settings for the node.
 fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode), Refusal> {
     let gas_station = state.policy()?.gas_station.get(&network);
     let node = gas_station.and_then(|gas_station| Some((gas_station, gas_station.node.as_ref()?)));
@@ -25,8 +30,15 @@ fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode)
     })
 }
 
-/// How much more the wallet's node may get for clients: up to its max balance, and up to what the institution itself
-/// has.
+/// Returns how much more the wallet's Lightning node may receive on behalf of clients.
+///
+/// The node's balance is capped by both the wallet's max balance and the available balance of the
+/// institution's own account.
+///
+/// # Errors
+///
+/// [`ErrorCode::OwnNode`] if the policy has no node for the network or no max balance for the
+/// wallet.
 pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     let network = state.active_wallet(id)?.network;
     let (gas_station, _) = node_rules(state, network)?;
@@ -34,7 +46,8 @@ pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     room_up_to(state, id, own)
 }
 
-/// How much more the node may get until it has `limit`, or as much as the wallet's max balance allows.
+/// Returns how much more the node may receive before it reaches `limit` or the wallet's max
+/// balance, whichever is lower.
 fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
     let wallet = state.active_wallet(id)?;
     let asset = wallet.network.native_asset();
@@ -47,8 +60,10 @@ fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refu
     Ok(room.unwrap_or(Amount::ZERO))
 }
 
-/// What the network's wallets have together, and get by deposits that aren't credited yet. A compromised server could
-/// add an empty wallet, and a compromised gate could report many deposits at once.
+/// Returns the total of all wallets on the network, plus deposits that are not yet credited.
+///
+/// Both matter: a compromised server could add an empty wallet, and a compromised gate could report
+/// many deposits at once.
 fn node_balance(state: &State, network: Network) -> Amount {
     let asset = network.native_asset();
     let credited = wallets_on(state, network).map(|(_, wallet)| wallet.funds.total(asset));
@@ -57,8 +72,8 @@ fn node_balance(state: &State, network: Network) -> Amount {
     credited.chain(arriving.map(|seen| seen.amount)).fold(Amount::ZERO, Amount::saturating_add)
 }
 
-/// What other refills will bring: those that users were asked about or approved, and those that the node hasn't
-/// reported yet.
+/// Returns the total of refills that the node has not yet reported, from those awaiting approval to
+/// those already confirmed on chain.
 fn refills_under_way(state: &State, network: Network, node_address: &Address) -> Amount {
     let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));
     let coming = open.filter(|transfer| !has_arrived(state, network, transfer));
@@ -68,8 +83,8 @@ fn refills_under_way(state: &State, network: Network, node_address: &Address) ->
     refills.map(|request| request.intent.amount).fold(Amount::ZERO, Amount::saturating_add)
 }
 
-/// Whether the node has reported an output of the payment's transaction. It has at most two: the payment and its
-/// change.
+/// Whether the node has reported an output of the transfer's transaction as a deposit. The
+/// transaction has at most two outputs: the payment and its change.
 fn has_arrived(state: &State, network: Network, transfer: &Transfer) -> bool {
     let Transfer::Confirmed(payment) = transfer else { return false };
     let txid = payment.confirmed.outpoint().txid;
@@ -79,7 +94,8 @@ fn has_arrived(state: &State, network: Network, transfer: &Transfer) -> bool {
     })
 }
 
-/// Checks that the institution gets its wallet's own address, because refills arrive there.
+/// Checks that the wallet's omnibus address is assigned to the institution's account, because
+/// refills are credited there.
 pub(super) fn check_owner(
     state: &State,
     network: Network,
@@ -95,16 +111,20 @@ pub(super) fn check_owner(
     ))
 }
 
-/// Refuses a deposit above the max balance, because a compromised gate could report it. A quorum can raise the max balance.
+/// Refuses a deposit that exceeds the node's room, because a compromised gate could have invented
+/// it. A quorum can raise the max balance to let a real one through.
 pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     check_inflow(state, seen.wallet, seen.account, seen.amount)
 }
 
-/// Checks a reverted withdrawal like a deposit, because it returns funds to the node and to the account. Otherwise a
-/// compromised server could make room with false confirmations, fill it with invented deposits, and revert the former.
+/// Applies the deposit limit to a reverted withdrawal, because it returns funds to the node and the
+/// account.
+///
+/// Otherwise a compromised server could make room by falsely confirming withdrawals, fill it with
+/// invented deposits, and then revert the withdrawals.
 pub(super) fn check_undo(state: &State, payment: &ConfirmedPayment) -> Result<(), Refusal> {
     let request = &payment.attempts.request;
-    // The funds in a channel never left the node's balance.
+    // An internal transfer opens or closes a channel, so its funds never left the node's balance.
     if request.internal.is_some() {
         return Ok(());
     }
@@ -112,8 +132,10 @@ pub(super) fn check_undo(state: &State, payment: &ConfirmedPayment) -> Result<()
     check_inflow(state, request.intent.wallet, request.intent.account, returned)
 }
 
-/// Refuses to revert a credited deposit that its account has spent. The reversal would make room below the max balance
-/// while the funds stay withdrawn, so a compromised server could invent the same amount again and again.
+/// Refuses to revert a credited deposit that the account has already spent.
+///
+/// The reversal would free up room while the funds stay withdrawn, so a compromised server could
+/// invent the same amount repeatedly.
 pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     let DepositSeen { wallet, account, amount, .. } = *seen;
     if !state.active_wallet(wallet)?.network.has_own_node()
@@ -126,7 +148,7 @@ pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Re
     ))
 }
 
-/// Refuses to add more to a node's balance than it has room for. Wallets on other networks pass.
+/// Refuses an inflow that exceeds the node's room. Always passes on networks without an own node.
 fn check_inflow(
     state: &State,
     wallet: WalletId,
@@ -153,7 +175,7 @@ fn check_inflow(
     ))
 }
 
-/// Checks a payment that brings funds to a node of ours, or takes the money that covers one.
+/// Checks a withdrawal that refills our node, or that spends from the account that covers it.
 pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let policy = state.policy()?;
     let networks_with_node = policy.gas_station.iter().filter(|(network, gas_station)| {
@@ -171,8 +193,8 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
                 ));
             }
         } else if intent.account == gas_station.account && intent.network != *network {
-            // A payment by the node itself isn't checked here, because it takes as much from the
-            // node.
+            // Payments made by the node itself are exempt: they reduce its balance and its cover
+            // equally.
             let outgoing = intent.set_aside()?.get(&intent.asset).copied().unwrap_or_default();
             check_covered(state, *network, gas_station.account, outgoing)?;
         }
@@ -180,7 +202,7 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
     Ok(())
 }
 
-/// Checks a book transfer that takes the money which covers a node of ours.
+/// Checks that a book transfer of `amount` out of `account` leaves every node covered.
 pub(crate) fn check_book_transfer(
     state: &State,
     account: AccountId,
@@ -192,7 +214,7 @@ pub(crate) fn check_book_transfer(
     covered.try_for_each(|(network, _)| check_covered(state, *network, account, amount))
 }
 
-/// Refuses to leave the institution's account with less than its node has.
+/// Refuses a debit that would leave the institution's account below the node's balance.
 fn check_covered(
     state: &State,
     network: Network,
@@ -209,7 +231,8 @@ fn check_covered(
     Ok(())
 }
 
-/// How much more may be paid to the node. It has no room without a wallet.
+/// Returns the largest refill that the node may receive, allowing for those in flight. Zero if the
+/// network has no wallet.
 fn room_for_refill(
     state: &State,
     network: Network,
@@ -225,12 +248,13 @@ fn room_for_refill(
     Ok(least.unwrap_or(Amount::ZERO))
 }
 
-/// The institution's wallets on this network. Normally one.
+/// Returns the active wallets on `network`. There is normally one.
 fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
     state.active_wallets().filter(move |(_, wallet)| wallet.network == network)
 }
 
-/// Checks that an internal transfer opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
+/// Checks that an internal transfer either opens a channel to a peer named in the policy or closes
+/// a channel. In both cases the funds stay with the node.
 pub(super) fn check_internal_transfer(
     state: &State,
     requested: &InternalRequested,
@@ -248,7 +272,7 @@ pub(super) fn check_internal_transfer(
     check_peer(state, intent)
 }
 
-/// Checks that the policy in force names the peer of a new channel.
+/// Checks that the current policy names the peer of a new channel. Closing a channel always passes.
 pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let (_, node) = node_rules(state, intent.network)?;
     if is_channel(&intent.destination) || node.peers.contains(&intent.destination) {
@@ -260,12 +284,12 @@ pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> 
     ErrorCode::OwnNode.refuse(reason)
 }
 
-/// Whether the destination is a node, by its public key. No Bitcoin address begins like this.
+/// Whether the destination is a node's public key. No Bitcoin address starts with `0`.
 pub(super) fn is_node(destination: &Address) -> bool {
     destination.as_str().starts_with('0')
 }
 
-/// Whether the destination is a channel, by the output that funds it, and not a node.
+/// Whether the destination is a channel, identified by its funding outpoint, rather than a node.
 fn is_channel(destination: &Address) -> bool {
     destination.as_str().parse::<OutPoint>().is_ok()
 }

@@ -1,8 +1,12 @@
-//! The steps of a transfer, from its first attempt to its end. Signers hear of an attempt only once
-//! the log has it, and the wallet has reserved what it spends. From then on a signed transaction
-//! may exist that the log doesn't know. So the money is free again only if no payment can follow,
-//! for example because every signer that an attempt named has abstained. `chains` builds and reads
-//! the transactions.
+//! Decides a transfer's steps from its first attempt to confirmation or failure.
+//!
+//! An *attempt* is one unsigned transaction for the transfer, with the signers named to sign it.
+//! The `chains` crate builds and parses the transactions. Signers see an attempt only after it is
+//! in the log and the wallet has reserved what it spends.
+//!
+//! From then on, a signed transaction may exist that the log has no record of. Funds are therefore
+//! released only when no payment can follow, for example because every named signer has given an
+//! *abstention*: a signed promise that it has not signed the payment and never will.
 
 use super::{
     DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, observers, proposal,
@@ -21,8 +25,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Checks that an attempt names as many different participants of the key as must sign. With a multisig
-/// key, outside cosigners can make the other signatures.
+/// Checks that an attempt names distinct participants of the key, and enough to meet its threshold.
+/// For a multisig key, outside cosigners count toward the threshold.
 fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Refusal> {
     let distinct: BTreeSet<_> = attempt.signers.iter().collect();
     let are_participants = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
@@ -47,8 +51,10 @@ fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Ref
     Ok(())
 }
 
-/// Returns the paying wallet and its key. Refuses an attempt that uses another key, that too few
-/// participants could sign, or that names a quarantined signer.
+/// Validates an attempt's key and signers, and returns the paying wallet and its key.
+///
+/// Refuses an attempt that uses a key other than the wallet's, names the wrong number of
+/// participants, or names a quarantined signer.
 pub(crate) fn check_attempt<'a>(
     state: &'a State,
     intent: &Intent,
@@ -65,7 +71,8 @@ pub(crate) fn check_attempt<'a>(
     Ok((wallet, key))
 }
 
-/// Checks that the time lock is over: `delay_s` after the entry that approved the transfer.
+/// Checks that the time lock has elapsed: `delay_s` seconds after the entry that approved the
+/// transfer.
 pub(crate) fn check_released(
     request: &TransferRequest,
     delay_s: u64,
@@ -84,7 +91,7 @@ pub(crate) fn check_released(
     Ok(())
 }
 
-/// Authorizes an attempt, and reserves in the wallet what it spends.
+/// Authorizes an attempt, and reserves the UTXOs, nonce or balance that it spends.
 pub(super) fn authorize(
     state: &State,
     id: TransferId,
@@ -95,7 +102,8 @@ pub(super) fn authorize(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let intent = &request.intent;
-    // A repeated attempt has no event of the transfer, so `batch::with_members` wouldn't see that it reserves UTXOs.
+    // Reject batch members here: a repeated attempt emits no transfer event, so
+    // `batch::with_members` would not notice that it reserves UTXOs.
     if let Some(batch) = transfer.batch() {
         return batch::refuse_member(batch);
     }
@@ -115,7 +123,7 @@ pub(super) fn authorize(
     let reserve = match spends {
         Spends::Utxos(outpoints) => {
             internal_transfers::check_utxos(request, &outpoints)?;
-            // A later attempt spends the same coins.
+            // Only the first attempt needs this check, because later ones spend the same UTXOs.
             if matches!(transfer, Transfer::Approved(_)) {
                 cancellation::check_utxos(state, request, &outpoints)?;
             }
@@ -128,15 +136,16 @@ pub(super) fn authorize(
     let has_other_bytes =
         transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
     let events = state.decide_transfer(id, transfer::Command::Authorize(attempt))?;
-    // Only its expiry excludes an earlier transaction here, and signers can't see whether a block had it before.
+    // On these networks only expiry rules out the earlier transaction, and signers can't tell
+    // whether it was included in a block before it expired.
     if has_other_bytes && intent.network().funds() == FundsModel::AccountWithExpiry {
         observers::check_unpaid(state, transfer)?;
     }
     Ok(reserved.and(events))
 }
 
-/// Records a cosigner's partial signature, which `chains` has verified. The place is that of the
-/// cosigner's key in the wallet's descriptor, counted from 1.
+/// Records a multisig cosigner's partial signature, which `chains` has verified. `partial.place` is
+/// the 1-based position of the cosigner's key in the wallet's descriptor.
 pub(super) fn record_partial(
     state: &State,
     id: TransferId,
@@ -159,19 +168,22 @@ pub(super) fn record_partial(
     state.decide_transfer(id, transfer::Command::RecordPartial(partial))
 }
 
+/// Records that a payment is confirmed on chain: charges the accounts and the wallet, adds the
+/// change and any funds received by an internal transfer, and closes the transfer's proposals.
 pub(super) fn confirm(
     state: &State,
     id: TransferId,
     confirmed: Confirmed,
     change: Vec<Utxo>,
 ) -> DecisionResult {
-    // The worker may repeat this step, for example after a crash.
+    // Idempotent, because the worker may repeat this step, for example after a crash.
     if state.transfer(id).is_confirmed() {
         return Ok(Events::default());
     }
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    // Otherwise the same UTXO would count in the wallet that a sweep empties, and in its successor.
+    // Otherwise a rotation transfer's UTXO could be counted in both the old wallet and its
+    // successor.
     if !change.is_empty() && !request.has_change() && !request.is_consolidation() {
         let reason = "everything that this internal transfer spends goes to its destination: it has no change";
         return ErrorCode::InternalTransfer.refuse(reason);
@@ -190,26 +202,27 @@ pub(super) fn confirm(
         .and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
 
-/// Closes a proposal, because what it approved has happened. A payment's proposal may be closed already, because a
-/// reorg that undoes its first confirmation doesn't open it again.
+/// Marks a proposal as fulfilled, unless it is already closed. That happens when a payment confirms
+/// again after a reorg, because reverting it does not reopen the proposal.
 pub(super) fn fulfill(state: &State, proposal: Option<ProposalId>) -> Events {
     let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.map(proposal::fulfilled).unwrap_or_default()
 }
 
-/// Voids the approvals of a proposal that can't be carried out any more, unless it is closed.
+/// Voids a proposal that can no longer be carried out, unless it is already closed.
 pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) -> DecisionResult {
     let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.into_iter().map(|id| proposal::void(state, id, reason)).collect()
 }
 
-/// Voids all approvals of a transfer that is over.
+/// Voids the remaining proposals of a transfer that has ended: the one for the payment, and any for
+/// its cancellation.
 pub(crate) fn burn_all(state: &State, transfer: &Transfer, reason: &str) -> DecisionResult {
     let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
 
-/// Posts the holds and marks the wallet's funds as spent.
+/// Posts the accounts' holds and marks the wallet's reserved funds as spent.
 pub(super) fn charge(
     state: &State,
     request: &TransferRequest,
@@ -222,8 +235,9 @@ pub(super) fn charge(
     Ok(posted.and(state.decide_wallet(request.intent.wallet, command)?))
 }
 
-/// Checks that every signer named by an attempt has abstained, so it promises that it never signs the
-/// payment. Dishonest signers may lie, but each attempt also needs the signature of an honest one.
+/// Checks that every signer named by any of the attempts has validly abstained.
+///
+/// A dishonest signer may sign anyway, but every attempt also needs an honest signer's signature.
 fn check_abstentions(
     state: &State,
     attempts: &Attempts,
@@ -256,7 +270,8 @@ fn check_abstentions(
     }
 }
 
-/// Ends a transfer without a payment, and frees its funds.
+/// Fails a transfer without a payment and releases its funds. If signing has begun, this requires
+/// an abstention from every named signer.
 pub(super) fn fail(
     state: &State,
     id: TransferId,
@@ -273,7 +288,7 @@ pub(super) fn fail(
     Ok(events.and(release(state, intent)?).and(burn_all(state, transfer, reason)?))
 }
 
-/// Frees what accounts and the wallet had reserved for a transfer that ends without a payment.
+/// Releases the account holds and any wallet reservation of a transfer that ends without a payment.
 pub(super) fn release(state: &State, intent: &Intent) -> DecisionResult {
     let voided = holds::void(state, intent)?;
     if !state.active_wallet(intent.wallet)?.funds.is_reserved(intent.transfer) {
@@ -283,7 +298,7 @@ pub(super) fn release(state: &State, intent: &Intent) -> DecisionResult {
     Ok(voided.and(state.decide_wallet(intent.wallet, release)?))
 }
 
-/// Ends a transfer that no signer knows yet, and frees what accounts have reserved.
+/// Ends a transfer that has no attempt yet, releases its account holds and voids its proposals.
 pub(super) fn end(
     state: &State,
     id: TransferId,
@@ -295,14 +310,15 @@ pub(super) fn end(
     Ok(events.and(holds::void(state, intent)?).and(burn_all(state, state.transfer(id), reason)?))
 }
 
-/// Lets one officer stop a transfer. Once signers may have heard of it, only [`fail`] can end it.
+/// Stops a transfer on one security officer's authority. Once signers may have seen an attempt,
+/// only [`fail`] can end it.
 pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
     state.governance.in_force()?.require_role(stopped.user, crate::governance::Role::Officer)?;
     let reason = format!("an officer stopped it: {}", stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }
 
-/// Records that a transaction is on the chain but failed there, so that it cost only its fee.
+/// Records that a transaction was included in a block but failed, and charges only its fee.
 pub(super) fn fail_on_chain(
     state: &State,
     id: TransferId,
@@ -312,7 +328,8 @@ pub(super) fn fail_on_chain(
 ) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    // Otherwise a server could hide a signed transaction, claim that it failed, and free its hold.
+    // Refuse on networks where such a failure can't end the transfer. Otherwise a compromised
+    // server could withhold a signed transaction, report it as failed and get its hold released.
     let impossible = match request.intent.network().funds() {
         FundsModel::Utxo => {
             Some("on this network a transaction can't fail: it is in a block or it isn't")

@@ -1,4 +1,7 @@
-//! Policies come into force after their quorum and delay, unless an officer vetoes them.
+//! Enactment and veto of an approved policy change.
+//!
+//! A new policy takes effect only after its quorum has approved it and a delay has elapsed. Until
+//! it is enacted, any single security officer can veto it.
 
 use super::{
     DecisionResult,
@@ -11,6 +14,7 @@ use crate::{
     proposal::{self, Subject, Votes},
 };
 
+/// Returns the votes and the proposed policy of a policy change that is not yet closed.
 fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal> {
     let votes = state.proposal(id).votes_unless_closed()?;
     let Subject::PolicyChange(policy) = &votes.opened.subject else {
@@ -19,8 +23,10 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal
     Ok((votes, policy))
 }
 
-/// Puts an approved policy in force once its delay is over. Voids the approvals instead if the
-/// policy can't come into force any more, and without waiting if too few of them still count.
+/// Enacts an approved policy once its delay has elapsed.
+///
+/// Voids the proposal instead if the policy has been superseded or is no longer valid, or, without
+/// waiting for the delay, if too few of its approvals still count.
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let (votes, policy) = policy_of(state, id)?;
     let Some(approved_at) = votes.approved_at else {
@@ -40,7 +46,8 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
     match state.decide_governance(governance::Command::EnactPolicy(changed)) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),
-        // The refusal's text stays out of the log, because then no message of the governance configuration's checks could ever change.
+        // Keep the refusal's text out of the log. Entries must replay identically, so storing it
+        // would freeze the wording of every governance check.
         Err(_) => void(
             state,
             id,
@@ -49,7 +56,7 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     }
 }
 
-/// Lets an officer stop an approved policy before it comes into force.
+/// Vetoes an approved policy before it takes effect. Requires the security officer role.
 pub(super) fn veto(state: &State, id: ProposalId, officer: UserId) -> DecisionResult {
     state.governance.in_force()?.require_role(officer, Role::Officer)?;
     policy_of(state, id)?;

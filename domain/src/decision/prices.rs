@@ -1,5 +1,7 @@
-//! Prices, which the policy's price source signs. The check of their dates also serves for what the
-//! compliance server signs.
+//! Accepts price quotes signed by the price source that the policy names. Value-based policy rules
+//! use these prices.
+//!
+//! [`check_time`] is also used for messages that the compliance server and observers sign.
 
 use super::{DecisionResult, decide_on};
 use crate::{
@@ -7,11 +9,12 @@ use crate::{
     price::{Quote, Quoted},
 };
 
-/// How far a signed moment may lie ahead of the server's clock, in seconds. No two clocks agree exactly.
+/// The tolerated clock skew: how far a signed timestamp may be ahead of the server's clock, in
+/// seconds.
 const MAX_AHEAD_S: u64 = 60;
 
-/// Refuses a signed statement that is dated in the future, because it would count as the newest until
-/// then.
+/// Refuses, with `code`, a signed message that is dated in the future. It would otherwise count as
+/// the newest one until that time.
 pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Result<(), Refusal> {
     if at > now.plus_seconds(MAX_AHEAD_S) {
         return Err(Refusal::new(code, format!("it is dated {at}, but it is only {now}")));
@@ -19,6 +22,7 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Resu
     Ok(())
 }
 
+/// Records a price quote after checking its currency, timestamp and signature.
 pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let Some(source) = &governance.policy.prices else {

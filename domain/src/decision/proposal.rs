@@ -1,4 +1,11 @@
-//! Proposals: who is asked, whose votes count, and what follows from them.
+//! The lifecycle of proposals: opening, voting, cancellation and expiry.
+//!
+//! A *proposal* asks one or more quorums of approvers to approve a [`Subject`], such as a
+//! withdrawal or a policy change. Its initiator can't vote (maker-checker). Votes are counted
+//! against the current governance configuration, so a vote *lapses* if its approver loses the role
+//! or the key that signed it. A proposal that too few users can still approve is *void*.
+//!
+//! What each kind of subject does once approved is in `proposal/kinds/`.
 
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
@@ -14,12 +21,13 @@ use crate::{
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The most proposals that one user can have open, not counting transfers. Signers keep all of them in memory.
+/// The maximum number of open proposals per user, excluding transfers. Signers keep them all in
+/// memory.
 const MAX_OPEN_PROPOSALS: usize = 1_000;
-/// The most proposals for a new policy that one user can have open. Each can take a MiB of memory.
+/// The maximum number of open policy proposals per user. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
 
-/// A proposal that isn't open yet, and the user or the server that makes it.
+/// The ID, initiator (a user or the server) and expiry of a proposal that is about to be opened.
 #[derive(Clone, Copy)]
 pub(super) struct NewProposal {
     pub(super) id: ProposalId,
@@ -27,6 +35,8 @@ pub(super) struct NewProposal {
     pub(super) expires_at: Timestamp,
 }
 
+/// Opens a proposal for `quorums` to vote on, after checking the initiator's role and open-proposal
+/// limits.
 pub(super) fn open(
     state: &State,
     new_proposal: NewProposal,
@@ -51,7 +61,8 @@ pub(super) fn open(
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
 
-/// Refuses another proposal of a user with too many open ones. Clients' transfers have a limit of their own.
+/// Enforces the per-user limits on open proposals. Transfers are exempt, because they have a
+/// separate per-client limit.
 fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Result<(), Refusal> {
     if matches!(subject, Subject::Transfer(_)) {
         return Ok(());
@@ -76,8 +87,10 @@ fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Resu
     Ok(())
 }
 
-/// Opens a proposal of any kind, except those that have commands of their own because they also begin a transfer, a key
-/// or a key change.
+/// Validates `subject` and opens a proposal for it.
+///
+/// Refuses transfers, key ceremonies and key changes. They have their own commands, which also
+/// start the transfer, key or change.
 pub(super) fn propose(
     state: &State,
     new_proposal: NewProposal,
@@ -94,6 +107,7 @@ pub(super) fn propose(
     open(state, new_proposal, subject, quorums, now)
 }
 
+/// Verifies a signed vote and records it.
 pub(super) fn vote(
     state: &State,
     id: ProposalId,
@@ -101,7 +115,7 @@ pub(super) fn vote(
     now: Timestamp,
 ) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
-    // This is checked before the signature, so that initiators get this reason whatever they signed with.
+    // Checked before the signature, so that an initiator gets this refusal whichever key they used.
     if signed.approver == votes.opened.initiator {
         return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
     }
@@ -113,7 +127,7 @@ pub(super) fn vote(
     record_vote(state, id, verified, now)
 }
 
-/// Returns a vote's event, and what follows if it is the deciding one.
+/// Records a verified vote. If it decides the proposal, also executes or aborts the subject.
 pub(super) fn record_vote(
     state: &State,
     id: ProposalId,
@@ -137,17 +151,17 @@ pub(super) fn record_vote(
     Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
 }
 
-/// Closes a proposal, because what it approved has happened.
+/// Returns the event that closes a proposal whose approved action has been carried out.
 pub(super) fn fulfilled(id: ProposalId) -> Events {
     Events::one(Stream::Proposal(id), ProposalEvent::from(proposal::Fulfilled {}))
 }
 
-/// Voids the approvals of a proposal that can't be carried out any more.
+/// Voids a proposal that can no longer be carried out.
 pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResult {
     state.decide_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
-/// Returns whose votes count, by the governance configuration and the policy in force.
+/// Returns whose votes count and which quorums apply under the current governance and policy.
 fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     let governance = state.governance.in_force()?;
     let users = votes.opened.quorums.users();
@@ -155,7 +169,8 @@ fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     Ok(Approvers { able, lapsed: lapsed(governance, votes), required: required(state, votes) })
 }
 
-/// Returns users whose votes don't count any more.
+/// Returns the users whose votes no longer count, because they have lost the approver role or the
+/// key that they signed with.
 fn lapsed(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
     let approved = votes.approvals.values().map(|vote| (vote.approver, &vote.key));
     let rejections = votes.rejections.values().map(|vote| (vote.approver, &vote.key));
@@ -163,7 +178,12 @@ fn lapsed(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
     lapsed.map(|(user, _)| user).collect()
 }
 
-/// Refuses if the user can't vote on this proposal now. They may still lack a key to sign with.
+/// Checks that `user` is eligible to vote on the proposal at `now`. They may still lack an approval
+/// key to sign with.
+///
+/// # Errors
+///
+/// Returns the reason why the user can't vote.
 pub fn can_vote(
     state: &State,
     id: ProposalId,
@@ -179,8 +199,10 @@ pub fn can_vote(
     check_current(governance, &votes.opened)
 }
 
-/// Returns the quorums that the policy in force requires for a transfer or a book transfer. `None` if it refuses
-/// that, because then signers or the last approval say so.
+/// Returns the quorums that the current policy requires for a transfer or book transfer.
+///
+/// Returns `None` for other subjects, and if the policy now denies the transfer. In that case the
+/// signers or the final approval report the denial.
 fn required(state: &State, votes: &Votes) -> Option<Quorums> {
     if let Subject::BookTransfer(_) = &votes.opened.subject {
         return proposal::book_transfer_quorums(state).ok();
@@ -191,9 +213,11 @@ fn required(state: &State, votes: &Votes) -> Option<Quorums> {
     decided.allowed().ok().cloned()
 }
 
-/// Whether too few users can still approve a proposal, because users or their keys have changed
-/// since it was opened. Approved transfers and policies need their approvals until they are carried
-/// out. Other approved proposals have taken effect already.
+/// Whether a proposal can no longer reach or keep its quorum, because users or their keys have
+/// changed since it was opened.
+///
+/// An approved transfer or policy change needs its approvals to stay valid until it is carried out.
+/// Other approved proposals have already taken effect and are never void.
 pub fn is_void(state: &State, proposal: &Proposal) -> bool {
     let Some(votes) = proposal.votes() else { return false };
     let Ok(approvers) = approvers(state, votes) else { return false };
@@ -223,7 +247,8 @@ fn check_auto_approver(
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 
-/// Refuses votes on a policy that was compared with another one than the one in force.
+/// Refuses votes on a policy change whose base version, against which approvers compared it, is no
+/// longer in force.
 fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), Refusal> {
     let version = governance.policy.version;
     let compared_version = opened.policy_version;
@@ -236,7 +261,12 @@ fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), R
     Ok(())
 }
 
-/// Returns what the votes on a proposal are bound to: the log, and the entry that opened the proposal.
+/// Returns the context that votes on a proposal are bound to: the log, the proposal, and the entry
+/// that opened it.
+///
+/// # Errors
+///
+/// [`ErrorCode::ProposalNotOpen`] if the proposal is unknown or closed.
 pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> {
     let opened_at = state
         .opened_at
@@ -246,6 +276,8 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
     Ok(ProposalContext { log: state.governance.in_force()?.log, proposal: id, opened_at })
 }
 
+/// Cancels a proposal at its initiator's request, and aborts any transfer, key ceremony or key
+/// change that it was for.
 pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
     let events = state.decide_proposal(id, proposal::Command::Cancel { user })?;
@@ -254,6 +286,8 @@ pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionRes
     Ok(events.and(question.on_abort(state, cancel, "its initiator took it back")?))
 }
 
+/// Expires a proposal that has timed out or is void, and aborts any transfer, key ceremony or key
+/// change that it was for.
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));

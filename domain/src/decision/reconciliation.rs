@@ -1,4 +1,7 @@
-//! Discrepancies between the log and other records, and who resolves them.
+//! Authorizes opening and resolving discrepancies.
+//!
+//! A *discrepancy* is a mismatch that reconciliation found between the log and a chain or a
+//! projection. Each one is assigned to an *owner*, the user responsible for explaining it.
 
 use super::{DecisionResult, decide_on};
 use crate::{
@@ -7,6 +10,8 @@ use crate::{
     reconciliation::{self, DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
 };
 
+/// Records a discrepancy. Its owner must be an enrolled user, and its wallet, if any, must be
+/// active.
 pub(super) fn find(state: &State, discrepancy: DiscrepancyFound) -> DecisionResult {
     let governance = state.governance.in_force()?;
     if !governance.users.contains_key(&discrepancy.owner) {
@@ -24,10 +29,11 @@ pub(super) fn find(state: &State, discrepancy: DiscrepancyFound) -> DecisionResu
     )
 }
 
+/// Resolves a discrepancy. Only its owner or a security officer may do so.
 pub(super) fn resolve(state: &State, resolved: DiscrepancyResolved) -> DecisionResult {
     let owner = state.reconciliation.get(resolved.discrepancy).map(|discrepancy| discrepancy.owner);
     let governance = state.governance.in_force()?;
-    // The owner may have left the institution.
+    // A security officer can stand in, because the owner may have left the institution.
     if owner.is_some_and(|owner| owner != resolved.user)
         || !governance.users.contains_key(&resolved.user)
     {

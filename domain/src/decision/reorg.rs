@@ -1,5 +1,8 @@
-//! What follows when a reorg undoes a confirmed payment. Everything that it took is
-//! reserved again, until the chain has decided between the payment's transactions once more.
+//! Decides what becomes of a confirmed transfer: a reorg reverts it, or it is finalized.
+//!
+//! Reverting restores the account holds and the wallet reservation that the payment consumed. They
+//! stay reserved until the chain has again settled which of the transfer's transactions takes
+//! effect.
 
 use super::{DecisionResult, holds, internal_transfers, observers, own_node};
 use crate::{
@@ -9,7 +12,7 @@ use crate::{
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
 
-/// Undoes a confirmed payment, because the server says that its block is not on the chain any more.
+/// Reverts a confirmed payment whose block the server reports is no longer on the chain.
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
@@ -22,7 +25,8 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
         .and(internal_transfers::undo(state, payment)?))
 }
 
-/// Reserves in the wallet what the payment had spent.
+/// Restores the wallet's reservation of the UTXOs, or the nonce and balance, that the payment
+/// spent.
 fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> DecisionResult {
     let not_reserved =
         || Refusal::new(ErrorCode::WalletReserved, "nothing was set aside for this transfer");
@@ -46,8 +50,10 @@ fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     payment.change.iter().cloned().map(remove).collect()
 }
 
-/// Records that the payment is so deep in its chain that no reorg is expected to undo it. Its transaction is
-/// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
+/// Records that the payment is buried too deep for a reorg to be expected.
+///
+/// Finalizing prunes the transaction from the state, so observers must have attested it first.
+/// Otherwise a false confirmation would leave no trace.
 pub(super) fn finalize(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
     observers::check(state, AttestedFact::Paid(id))?;

@@ -1,7 +1,11 @@
-//! Requests for transfers. If the policy allows one, its money is reserved, and a quorum is asked
-//! once compliance has cleared it. Refused requests are recorded too. Signers have a request judged
-//! again before they sign, at its own time and price. So a new price changes nothing, but a
-//! stricter policy does.
+//! Decides requests for withdrawals and refills, and evaluates the policy for them.
+//!
+//! If the policy allows a transfer, holds are placed on its funds, and its proposal is opened as
+//! soon as compliance screening has cleared it. A request that the policy denies is recorded too. A
+//! *refill* is a transfer from a colder wallet to a warmer one, which the server requests.
+//!
+//! Before signing, signers re-evaluate the current policy at the request's original time and price.
+//! A later price therefore changes nothing, but a stricter policy does.
 
 use super::{
     DecisionResult, accounts, calls, clients, freeze, holds, own_node,
@@ -20,10 +24,11 @@ use crate::{
 };
 use uuid::Uuid;
 
-/// The most transfers of a client that wait for compliance or a quorum, because signers keep them all
-/// in memory.
+/// The maximum number of transfers per client that are pending screening or approval. Signers keep
+/// them all in memory.
 const MAX_WAITING: usize = 10_000;
 
+/// Decides a withdrawal request from a user or service account.
 pub(super) fn request(
     state: &State,
     intent: &Intent,
@@ -33,8 +38,8 @@ pub(super) fn request(
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
     screening::check_listed(state, &intent.destination)?;
     let account = state.active_account(intent.account)?;
-    // Such an account has a held deposit, which goes back to its sender or to an authority. So it doesn't
-    // matter whether the client can be paid out.
+    // An account with `only_to` contains a held deposit, which can go only to its sender or to an
+    // authority. The client's eligibility for withdrawals is irrelevant then.
     if account.only_to.is_none() {
         clients::check_request(state, account.client, now)?;
     }
@@ -42,9 +47,11 @@ pub(super) fn request(
     record_request(state, intent, None, new_proposal, now)
 }
 
+/// Enforces [`MAX_WAITING`] for `client`.
 fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     let ids = (client, TransferId(Uuid::nil()))..=(client, TransferId(Uuid::max()));
-    // Counting takes a step for each transfer, so it is left out while all clients together have fewer.
+    // Counting a range takes linear time, so skip it while the total of all clients is below the
+    // limit.
     let waiting = &state.waiting_transfers;
     if waiting.len() < MAX_WAITING || waiting.range(ids).count() < MAX_WAITING {
         return Ok(());
@@ -55,7 +62,8 @@ fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     ErrorCode::CountLimit.refuse(reason)
 }
 
-/// Requests a transfer. `refills` is the wallet of ours that gets it, if the server asks.
+/// Validates a withdrawal or refill, evaluates the policy, and records the request with the result.
+/// For a refill, `refills` is the receiving wallet.
 pub(super) fn record_request(
     state: &State,
     intent: &Intent,
@@ -81,13 +89,14 @@ pub(super) fn record_request(
     if intent.max_fee.is_zero() {
         return ErrorCode::MaxFee.refuse("the max fee is 0, but every network takes a fee");
     }
-    // Something must arrive even if the network takes the highest fee.
+    // The destination must receive something even at the max fee.
     intent.amount_after_fee(intent.max_fee)?;
     let judged = JudgedRequest { intent, refills, initiator, client, at: now, priced: None };
     let decided = evaluate(state, &governance.policy, &judged, None)?;
     let needs_screening = decided.allowed().is_ok() && !decided.checks.is_empty();
     if needs_screening {
-        // Its proposal is opened only after compliance has cleared the transfer, so this is checked here too.
+        // Opening the proposal validates the expiry, but that happens only after screening. Check
+        // it now as well.
         check_expiry(expires_at, now, state.transfer_lifetime_s(intent.wallet)?)?;
     }
     let requested = Requested {
@@ -103,10 +112,10 @@ pub(super) fn record_request(
     let command = transfer::Command::Request { proposal, requested: requested.into() };
     let events = state.decide_transfer(intent.transfer, command)?;
     check_fee_account(state, &governance.policy, intent, client)?;
-    // A request that the policy refuses is recorded too, but reserves nothing and asks nobody.
+    // A request that the policy denies is recorded, but gets no hold and no proposal.
     let Ok(quorums) = decided.allowed() else { return Ok(events) };
     let events = events.and(holds::place(state, intent, &request.held()?)?);
-    // The proposal is opened after compliance has cleared the transfer.
+    // `screening::clear` opens the proposal later.
     if needs_screening {
         return Ok(events);
     }
@@ -114,7 +123,7 @@ pub(super) fn record_request(
     Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums.clone(), now)?))
 }
 
-/// Returns what users are asked about a transfer that was requested at `at`.
+/// Builds the proposal subject that approvers review for a transfer requested at `at`.
 pub(super) fn transfer_subject(
     state: &State,
     request: &TransferRequest,
@@ -128,7 +137,7 @@ pub(super) fn transfer_subject(
     let own_at_successor =
         || paid_successor(&state.wallets, intent).map(|_| Label::own_at_successor());
     let own_wallet = refilled_wallet(request).map(Label::own_wallet);
-    // With `any`, every address has a label, so ours must come first.
+    // The allowlist's wildcard `any` matches every address, so our own label must take precedence.
     let is_anybody = listed.is_some_and(|destination| destination.address.is_any());
     let label = if is_anybody { own_at_successor().or(label) } else { label };
     let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
@@ -149,8 +158,8 @@ pub(super) fn transfer_subject(
     })
 }
 
-/// Checks that the wallet may pay this. A rotated wallet pays only what its sweeps leave behind,
-/// because its successor pays everything else.
+/// Checks that the wallet is on the intent's network and may pay it. A rotated wallet pays only the
+/// remainder that rotation transfers leave behind; its successor pays everything else.
 fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let wallet = state.active_wallet(intent.wallet)?;
     let left = wallet.left_behind(intent.asset, &policy.tokens);
@@ -164,8 +173,10 @@ fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Resul
     Ok(())
 }
 
-/// Refuses to pay a payment request twice, or one that expires too soon. Its payee's node takes one payment, and
-/// would respond to the second transfer with the proof of the first.
+/// Validates the Lightning invoice of a transfer, or that its destination may be paid without one.
+///
+/// Refuses an invoice that expires too soon or that another transfer already pays. The payee's node
+/// accepts only one payment, and would return the first payment's proof for the second transfer.
 fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Result<(), Refusal> {
     let Some(request) = &intent.request else {
         if !intent.network.has_own_node() {
@@ -198,7 +209,8 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
     Ok(())
 }
 
-/// Refuses to pay a token to its own contract. A call can do that, for example to burn it.
+/// Refuses a plain transfer of a token to its own contract. A contract call may do that, for
+/// example to burn the token.
 fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let contract = policy.tokens.get(intent.asset).map(|token| token.id.contract().as_str());
     let to = intent.destination.as_str();
@@ -209,8 +221,9 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks which account pays the network. Only the institution can pay for another client's
-/// transfer, from the account that the policy names.
+/// Checks the account that pays the network fee. A native-asset transfer pays its own fee. A token
+/// transfer's fee comes from an account of the same client, or from the gas station account that
+/// the policy names.
 fn check_fee_account(
     state: &State,
     policy: &Policy,
@@ -244,9 +257,16 @@ fn check_fee_account(
     ))
 }
 
-/// Evaluates `policy` for a transfer requested at a given time, using the current state. For a dry
-/// run it needn't be the policy in force. Pass the price of the first evaluation, if there was one.
-/// For a transfer that counts towards limits already, only requests before it are added up.
+/// Evaluates `policy` for a transfer against the current state.
+///
+/// `requested` is the initiator, the client, the request time, and the valuation from the first
+/// evaluation, if there was one. For a dry run, `policy` need not be the one in force. If the
+/// transfer already counts toward velocity limits, only the requests before it are summed.
+///
+/// # Errors
+///
+/// Refuses if the log is not initialized or the wallet is not active. A denial by the policy is not
+/// an error: see [`PolicyDecision::allowed`].
 pub fn judge(
     state: &State,
     policy: &Policy,
@@ -258,15 +278,15 @@ pub fn judge(
     evaluate(state, policy, &judged, None)
 }
 
-/// A request for a transfer, as the policy judges it.
+/// The part of a [`PolicyInput`] that comes from the request rather than from the state.
 struct JudgedRequest<'a> {
     intent: &'a Intent,
-    /// The wallet of ours that gets it, if the server asks for a refill.
+    /// The receiving wallet, if the transfer is a refill.
     refills: Option<WalletId>,
     initiator: UserId,
     client: ClientId,
     at: Timestamp,
-    /// The price of an earlier evaluation. Without it, the newest price counts.
+    /// The valuation from an earlier evaluation. If `None`, the latest price is used.
     priced: Option<&'a Valuation>,
 }
 
@@ -294,7 +314,8 @@ fn evaluate(
     Ok(policy.evaluate(&case))
 }
 
-/// Returns what the policy judges about a transfer that was requested before.
+/// Rebuilds the evaluation input of a recorded request. Refuses internal transfers that have no
+/// initiator, to which policy rules don't apply.
 fn judged_again<'a>(
     intent: &'a Intent,
     request: &'a TransferRequest,
@@ -308,8 +329,7 @@ fn judged_again<'a>(
     Ok(JudgedRequest { intent, refills, initiator, client, at, priced: request.priced.as_ref() })
 }
 
-/// Evaluates the policy in force for a transfer that was requested before, at the time and price of
-/// that request.
+/// Evaluates the current policy for a recorded request, at that request's time and price.
 pub(crate) fn judge_again(
     state: &State,
     intent: &Intent,
@@ -319,13 +339,16 @@ pub(crate) fn judge_again(
     evaluate(state, policy, &judged_again(intent, request)?, None)
 }
 
+/// Returns the receiving wallet if the request is between our own wallets.
 fn refilled_wallet(request: &TransferRequest) -> Option<WalletId> {
     request.internal.as_ref().map(|internal| internal.to)
 }
 
-/// As [`judge_again`], by a reader's own clock. With `arrived_at`, the transfer is judged as if it
-/// had been requested then, at today's price. The requests in `late` count in the time windows in
-/// which they arrived.
+/// Like [`reevaluate`], but trusts a signer's own clock rather than the log's timestamps.
+///
+/// With `arrived_at`, the transfer is evaluated as if it had been requested then, at the latest
+/// price. The requests in `late` count toward the velocity windows in which they reached the
+/// signer.
 pub(crate) fn judge_by_own_clock(
     state: &State,
     request: &TransferRequest,

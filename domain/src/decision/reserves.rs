@@ -1,6 +1,9 @@
-//! Proofs of reserves, which show that wallets hold what clients are owed. The log has each as an
-//! epoch: somebody opens it, the wallets' keys sign for it, and it is sealed with its totals or
-//! aborted. Here are the rules about who may do that.
+//! Authorizes the steps of a proof of reserves, which shows that the wallets hold what clients are
+//! owed.
+//!
+//! The log records each proof as an *epoch*. A quorum or the policy's schedule opens it, each
+//! wallet's key signs for it, and it is then *sealed* with its totals or aborted. The state machine
+//! itself is in [`crate::reserves`].
 
 use super::{DecisionResult, decide_on, observers};
 use crate::{
@@ -10,12 +13,12 @@ use crate::{
     reserves::{Command, Proven, Remark, Remarked},
 };
 
-/// Decides commands that concern only the epoch itself.
+/// Runs a command on the reserves aggregate, with no further checks.
 pub(super) fn record(state: &State, command: Command) -> DecisionResult {
     decide_on(Stream::Reserves, &state.reserves, command)
 }
 
-/// Opens an epoch, as a quorum or the policy's schedule asks.
+/// Opens an epoch. `proposal` is the quorum's approval, or `None` if the policy's schedule is due.
 pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> DecisionResult {
     if state.reserves.owed().is_empty() {
         let reason = "no client is owed anything, so there is nothing to prove";
@@ -24,6 +27,7 @@ pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> DecisionResul
     record(state, Command::Open(proposal))
 }
 
+/// Opens an epoch if the policy's schedule is due at `now`.
 pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult {
     let Some(every_s) = state.policy()?.reserves_every_s else {
         let reason = "the policy has no schedule for proofs of reserves: ask its quorum";
@@ -36,8 +40,9 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult 
     }
 }
 
-/// Records that a wallet's key has signed. The caller has verified the signature. Then the wallet
-/// counts, so observers must have seen what it holds.
+/// Records that a wallet's key has signed for the epoch. The caller has verified the signature.
+///
+/// The wallet then counts toward the reserves, so observers must have attested its balance.
 pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
     let key = state.active_wallet(proven.wallet)?.key;
     state.key(key).active()?;
@@ -45,13 +50,14 @@ pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
     record(state, Command::Prove(proven))
 }
 
-/// Seals an epoch or gives it up.
+/// Seals or aborts an epoch. Requires the security officer or initiator role.
 pub(super) fn close(state: &State, user: UserId, command: Command) -> DecisionResult {
     state.governance.in_force()?.may(user, &[Role::Officer, Role::Initiator])?;
     record(state, command)
 }
 
-/// Only a supervisor can confirm or dispute an epoch, because the institution has sealed it.
+/// Records a remark on an epoch. The institution marks it as delivered, but only an auditor or
+/// regulator can confirm or dispute it, because the institution sealed it.
 pub(super) fn remark(state: &State, remarked: Remarked) -> DecisionResult {
     let roles = match remarked.remark {
         Remark::Delivered => [Role::Officer, Role::Initiator],

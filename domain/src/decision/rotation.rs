@@ -1,9 +1,13 @@
-//! The end of a rotation. `proposal/kinds/rotate.rs` begins it, and sweeps empty the wallet.
+//! The last step of a key rotation: retiring the old wallet's key.
+//!
+//! A rotation replaces a wallet with a successor that has a new key. `proposal/kinds/rotate.rs`
+//! starts it, and rotation transfers then move the funds to the successor.
 
 use super::DecisionResult;
 use crate::{ErrorCode, State, WalletId, key};
 
-/// Retires the key of a rotated wallet that holds nothing worth a sweep.
+/// Retires the key of a rotated wallet, once it has no transfer in flight and no balance that is
+/// worth a rotation transfer.
 pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     let wallet = state.active_wallet(id)?;
     wallet.rotation()?;

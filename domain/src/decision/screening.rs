@@ -1,6 +1,10 @@
-//! Transfers and deposits wait until every check that the policy requires is clear. Compliance
-//! responds to most of these checks. But sanctions lists are in the log, so every reader looks there
-//! itself, and nobody can allow a payment to a listed address.
+//! Compliance screening: blocks transfers and deposits until every check that the policy requires
+//! is clear.
+//!
+//! Most checks are answered by the *compliance server*, a separate service that signs its results.
+//! A quorum of compliance officers can clear a check manually. Sanctions lists are different: they
+//! are stored in the log, so signers and auditors check them directly, and no approval can allow a
+//! payment to a listed address. In this file, *listed* means on such a list, not on the allowlist.
 
 use super::{
     DecisionResult, accounts, clients, decide_on, deposits, payment,
@@ -24,24 +28,27 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// What compliance has reported so far about a transfer or a deposit.
+/// The combined result of all required checks on a transfer or deposit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ScreeningStatus {
     /// Every check that the policy requires is clear.
     Clear,
-    /// These checks have no result that counts. Each waits for somebody.
+    /// These checks have no valid result yet. Each maps to the party that it is waiting for.
     Waits(BTreeMap<ScreeningCheck, Party>),
+    /// A check or compliance rule forbids the transfer or deposit.
     Refused(Refusal),
 }
 
 impl ScreeningStatus {
-    /// Says whom it is waiting for. `None` if it isn't.
+    /// Describes the pending checks and who must respond to each, or returns `None` if none is
+    /// pending.
     pub fn waiting(&self) -> Option<String> {
         let Self::Waits(waits) = self else { return None };
         let each = waits.iter().map(|(check, party)| format!("{} ({check})", party.described()));
         Some(format!("required checks wait for {}", each.collect::<Vec<_>>().join(", ")))
     }
 
+    /// Adds a pending check, unless the status is already a refusal.
     fn and_waits(self, check: ScreeningCheck, party: Party) -> Self {
         match self {
             Self::Clear => Self::Waits([(check, party)].into()),
@@ -53,6 +60,7 @@ impl ScreeningStatus {
         }
     }
 
+    /// Refuses unless the status is [`Self::Clear`].
     fn check(self) -> Result<(), Refusal> {
         match self {
             Self::Clear => Ok(()),
@@ -64,7 +72,7 @@ impl ScreeningStatus {
     }
 }
 
-/// Records a result of the compliance server.
+/// Verifies and records a result that the compliance server signed.
 pub(super) fn record_result(
     state: &State,
     result: ScreeningResult,
@@ -92,7 +100,8 @@ pub(super) fn record_result(
     record(state, result)
 }
 
-/// An address is a client's own only with a recent proof. `chains` verifies its signature.
+/// Checks that a result has an ownership proof exactly if it clears an address's `ownership` check,
+/// and that the proof is recent. `chains` verifies the proof's signature.
 fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Result<(), Refusal> {
     let is_address = matches!(result.about, ScreeningSubject::Address { .. });
     let needs_proof = is_address && result.verdict == ScreeningVerdict::Clear;
@@ -116,8 +125,8 @@ fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Resul
     refuse(format!("the proof is of {}, and counts for {days} days", proof.at()))
 }
 
-/// Records what the compliance server read of a list. The destinations on it can't be paid from then
-/// on.
+/// Records the compliance server's signed update of a sanctions list. From this entry on, the
+/// addresses on the list can't be paid.
 pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
@@ -126,7 +135,7 @@ pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decisi
     decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
-/// Records what the compliance server did with personal data.
+/// Records the compliance server's signed report of an action on a data subject's personal data.
 pub(super) fn record_subject(
     state: &State,
     command: subjects::Command,
@@ -146,7 +155,8 @@ fn record(state: &State, result: ScreeningResult) -> DecisionResult {
     decide_on(Stream::Screening(id), state.screenings.get(&id).unwrap_or(&empty), result)
 }
 
-/// Refuses responses about something that is over.
+/// Refuses if the transfer or deposit is unknown, has ended, or is an internal transfer, which is
+/// never screened.
 fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     let is_open = match about {
         ScreeningSubject::Transfer(id) => {
@@ -162,8 +172,10 @@ fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
-/// Returns the newest result to a check. Those of a former compliance server don't count, because it may have been
-/// compromised.
+/// Returns the newest result of `check` for a transfer, deposit or address.
+///
+/// Returns `None` if that result came from a compliance server that is no longer enrolled, because
+/// it may have been compromised.
 pub fn newest_result<'a>(
     state: &'a State,
     about: &ScreeningSubject,
@@ -175,7 +187,8 @@ pub fn newest_result<'a>(
     counts.then_some(newest)
 }
 
-/// Returns what the newest results say at `now`. For each check, the first of `asked_about` with a result counts.
+/// Combines the newest results of `checks`, each with its maximum age in seconds, as of `now`. For
+/// each check, the first of `screened_subjects` that has a result decides.
 fn status_of(
     state: &State,
     asked_about: &[ScreeningSubject],
@@ -190,7 +203,7 @@ fn status_of(
                 let reason = format!("compliance refuses it ({check})");
                 return ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason));
             }
-            // A result that is too old must be given again.
+            // An expired result must be renewed by the compliance server.
             Some(newest) => newest.verdict.party().unwrap_or(Party::Service),
             None => Party::Service,
         };
@@ -199,21 +212,21 @@ fn status_of(
     if waits.is_empty() { ScreeningStatus::Clear } else { ScreeningStatus::Waits(waits) }
 }
 
-/// Returns what compliance says about a transfer, by the policy in force. Responses must count at
-/// `now`.
+/// Returns a transfer's screening status under the current policy. Results must be valid at `now`.
 fn transfer_status(
     state: &State,
     request: &TransferRequest,
     now: Timestamp,
 ) -> Result<ScreeningStatus, Refusal> {
-    // An internal transfer pays nobody, even if users approve it.
+    // An internal transfer pays no third party, even one that needs approval, such as a refill.
     let Some(client) = request.client.filter(|_| request.internal.is_none()) else {
         return Ok(ScreeningStatus::Clear);
     };
     let intent = &request.intent;
     let is_held = state.active_account(intent.account)?.only_to.is_some();
     let check_client = || if is_held { Ok(()) } else { clients::check_active(state, client) };
-    // Officers can name another address after the request.
+    // Recheck the account's restriction: compliance officers may have changed its permitted address
+    // since the request.
     let result = check_listed(state, &intent.destination)
         .and_then(|()| accounts::check_restricted(state, intent))
         .and_then(|()| check_client());
@@ -235,25 +248,25 @@ fn transfer_status(
     })
 }
 
-/// Returns a list that the policy needs, and that names this address.
+/// Returns a sanctions list that the policy requires and that contains `address`, if any.
 fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label>, Refusal> {
     let rules = state.policy()?.compliance.as_ref();
     Ok(rules.and_then(|rules| state.lists.naming(address, &rules.lists)))
 }
 
-/// Refuses to pay an address that a list names. Nobody can allow it.
+/// Refuses an address that is on a required sanctions list. No approval can override this.
 pub(crate) fn check_listed(state: &State, address: &Address) -> Result<(), Refusal> {
     let Some(list) = list_with(state, address)? else { return Ok(()) };
     ErrorCode::DestinationListed.refuse(format!("{address} is on the list {list}"))
 }
 
-/// Whether every list that the policy needs was read recently enough at `now`.
+/// Whether every sanctions list that the policy requires is fresh enough at `now`.
 fn are_lists_current(state: &State, now: Timestamp) -> Result<bool, Refusal> {
     let rules = state.policy()?.compliance.as_ref();
     Ok(rules.is_none_or(|rules| state.lists.are_current(&rules.lists, now)))
 }
 
-/// As [`transfer_status`]. Refuses the transfer unless every check is clear.
+/// Refuses a transfer unless its [`transfer_status`] at `now` is clear.
 pub(crate) fn check_transfer(
     state: &State,
     request: &TransferRequest,
@@ -262,20 +275,22 @@ pub(crate) fn check_transfer(
     transfer_status(state, request, now)?.check()
 }
 
+/// Returns a deposit's screening status. `now` affects only the freshness of the sanctions lists.
 fn deposit_status(
     state: &State,
     id: DepositId,
     seen: &DepositSeen,
     now: Timestamp,
 ) -> Result<ScreeningStatus, Refusal> {
-    // Whoever can spend a UTXO's native coins can spend its tokens too.
+    // A UTXO's tokens are spendable together with its native asset, so they must be clear too.
     for (token, seen) in deposits::uncredited_tokens(state, seen)? {
         let status = deposit_status(state, token, seen, now)?;
         if status != ScreeningStatus::Clear {
             return Ok(status);
         }
     }
-    // Its money may have been returned. A server could call it undone, and see it again for the client.
+    // A deposit that was once held may already have been returned. A compromised server could
+    // report a reorg, and then report the deposit again to have the client credited.
     if state.accounts.contains_key(&AccountId::held(id)) {
         let reason = "it was held before a reorg: propose to hold it again";
         return Ok(ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason)));
@@ -284,11 +299,13 @@ fn deposit_status(
     let is_allowed = newest_result(state, &about, &ScreeningCheck::Lists).is_some();
     let needs_human = !is_allowed && is_suspicious(state, seen)?;
     if needs_human && is_from_listed(state, seen)? == Some(true) {
-        // Anybody can send dust from a listed address, so nobody else is asked about it.
+        // Anyone can send dust from a listed address, so go straight to manual review and request
+        // no other checks.
         return Ok(ScreeningStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()));
     }
     let checks = deposit_checks(state, seen)?;
-    // A result is about this very deposit, so its age doesn't matter. At the epoch none is old.
+    // A result applies to this one deposit and never goes stale. Evaluating at the Unix epoch
+    // disables the age check.
     let status = status_of(state, std::slice::from_ref(&about), &checks, Timestamp::EPOCH);
     Ok(if needs_human {
         status.and_waits(ScreeningCheck::Lists, Party::Human)
@@ -299,7 +316,7 @@ fn deposit_status(
     })
 }
 
-/// The checks that the policy requires of a deposit.
+/// Returns the checks that the policy requires for a deposit.
 fn deposit_checks(
     state: &State,
     seen: &DepositSeen,
@@ -307,7 +324,7 @@ fn deposit_checks(
     Ok(state.policy()?.checks_of(&arrived_deposit(state, seen)?))
 }
 
-/// Collects what the scope of a rule can look at.
+/// Collects the attributes of a deposit that a policy rule's scope can match.
 pub(super) fn arrived_deposit<'a>(
     state: &'a State,
     seen: &'a DepositSeen,
@@ -322,7 +339,8 @@ pub(super) fn arrived_deposit<'a>(
     Ok(ArrivedDeposit { seen, network, client, class, wallet_tier, prices })
 }
 
-/// The checks that the policy requires of a transfer or a deposit, with the highest age of their results in seconds.
+/// Returns the checks that the policy requires for a transfer or deposit, each with the maximum age
+/// of its result in seconds. Empty for an address.
 pub fn checks_of(
     state: &State,
     about: &ScreeningSubject,
@@ -340,7 +358,8 @@ pub fn checks_of(
     }
 }
 
-/// Whether a list names a sender of the deposit. `None` if not all source addresses are known.
+/// Whether any source address of the deposit is on a sanctions list. `None` if the source addresses
+/// are unknown.
 fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Refusal> {
     let Some(source_addresses) = &seen.source_addresses else { return Ok(None) };
     for sender in source_addresses {
@@ -351,16 +370,18 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
     Ok(Some(false))
 }
 
-/// Whether users must decide about the deposit's source addresses. Without a compliance server, they don't
-/// look for unknown ones.
+/// Whether compliance officers must review the deposit's source addresses: one is listed, or they
+/// are unknown and the policy has compliance rules.
 fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some();
     Ok(is_from_listed(state, seen)?.unwrap_or(has_rules))
 }
 
-/// Whether a deposit with enough confirmations can be credited. The server's job first looks how
-/// old the lists are. Other readers of the log don't know when exactly it did, so here they count
-/// whatever their age: at the epoch none is too old.
+/// Whether screening allows a deposit with enough confirmations to be credited.
+///
+/// The server's job checks the freshness of the sanctions lists beforehand. Signers and auditors
+/// don't know exactly when it did, so this evaluates at the Unix epoch, which accepts lists of any
+/// age.
 pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
     let seen = deposits::seen(state, id)?;
     let needs_lists = state.policy()?.compliance.is_some();
@@ -370,8 +391,12 @@ pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refus
         && deposit_status(state, id, seen, Timestamp::EPOCH)? == ScreeningStatus::Clear)
 }
 
-/// Returns what compliance says at `now` about a transfer that isn't over, or about a deposit that
-/// isn't credited.
+/// Returns the screening status of an open transfer or an uncredited deposit at `now`.
+///
+/// # Errors
+///
+/// [`ErrorCode::ScreeningInvalid`] if the transfer or deposit is unknown, has ended, or is not
+/// subject to screening.
 pub fn screening_status(
     state: &State,
     about: &ScreeningSubject,
@@ -388,7 +413,7 @@ pub fn screening_status(
     }
 }
 
-/// Asks users to approve a transfer whose checks are all clear.
+/// Marks a transfer whose checks are all clear as screened, and opens its proposal.
 pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -402,8 +427,8 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     else {
         return transfer.not_now();
     };
-    // The server's job has looked how old the results are, and signers do so by their own clocks.
-    // So here they only must have counted when the transfer was requested.
+    // The server's job has checked the age of the results, and signers check it by their own
+    // clocks. Here they only need to be valid as of the request time.
     check_transfer(state, request, at)?;
     let decided = request::judge_again(state, &request.intent, request)?;
     let quorums = decided.allowed()?.clone();
@@ -413,7 +438,8 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?))
 }
 
-/// Returns why a transfer that no signer knows yet can never be paid. `None` if it still can.
+/// Returns the reason why a transfer without an attempt can never be paid, or `None` if it still
+/// can. A check that is merely pending is not such a reason.
 pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refusal> {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -428,7 +454,7 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
     Ok(refusal.filter(|refusal| refusal.code != ErrorCode::ScreeningMissing))
 }
 
-/// Ends a transfer that can never be paid, and frees what it has reserved.
+/// Ends a transfer that has an [`objection`], and releases its holds.
 pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { code, reason }) = objection(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
@@ -437,7 +463,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 
-/// Ends a transfer that wasn't cleared in time.
+/// Expires a transfer that screening did not clear by its deadline.
 pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -450,8 +476,9 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
     payment::end(state, id, transfer::Command::Expire, "it was not cleared in time")
 }
 
-/// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
-/// because its max fee is too low. While users are asked, its initiator cancels the proposal instead.
+/// Cancels a transfer that is pending screening, or is approved but has no transaction yet, for
+/// example because its max fee is too low. While it awaits approval, the initiator cancels the
+/// proposal instead.
 pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::PendingScreening(_) | Transfer::Approved(_)) {
@@ -460,7 +487,7 @@ pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionRes
     payment::end(state, id, transfer::Command::Cancel { user }, "its initiator took it back")
 }
 
-/// Checks that compliance officers can be asked to clear this.
+/// Checks that compliance officers may clear `check` manually for this subject.
 pub(crate) fn check_proposed(
     state: &State,
     about: &ScreeningSubject,
@@ -477,7 +504,7 @@ pub(crate) fn check_proposed(
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
             "nobody can clear a listed destination"
         }
-        // Otherwise the result would also count for source addresses that are listed later.
+        // Otherwise the clearance would also cover source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !is_suspicious(state, deposits::seen(state, *id)?)? =>
         {
@@ -488,16 +515,18 @@ pub(crate) fn check_proposed(
     ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
-/// Returns who decides: the quorum for compliance, without the user who requested the transfer. A
-/// deposit from a listed sender needs a license or an order, so those decide who lift freezes.
+/// Adjusts the compliance `quorums` for a manual decision about `about`.
+///
+/// A transfer's initiator is excluded. A deposit from a listed sender requires a license or an
+/// official order, so it goes to the release quorum, which also lifts freezes.
 pub(crate) fn quorums(
     state: &State,
     about: &ScreeningSubject,
     mut quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
     if let ScreeningSubject::Deposit(id) = about {
-        // Once a deposit is finalized, the log's readers have forgotten its source addresses. Then they count
-        // as listed.
+        // A finalized deposit's source addresses have been pruned, so fail closed and treat them as
+        // listed.
         let seen = state.deposit(*id).seen();
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;
         if is_listed == Some(true) {
@@ -515,7 +544,8 @@ pub(crate) fn quorums(
     Ok(quorums)
 }
 
-/// Refuses a decision about a deposit if others must take it since a list names the sender.
+/// Refuses a decision about a deposit whose sender was listed after the proposal was opened, if
+/// that means a different quorum must now decide.
 pub(crate) fn check_same_quorums(
     state: &State,
     id: DepositId,
@@ -528,7 +558,7 @@ pub(crate) fn check_same_quorums(
     ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
-/// Records that compliance officers have cleared something.
+/// Records a check as cleared by the compliance officers who approved `proposal`.
 pub(crate) fn approve(
     state: &State,
     proposal: ProposalId,

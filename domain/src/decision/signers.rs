@@ -1,4 +1,10 @@
-//! Signers: they report what they run, officers quarantine them, and custodians visit the air-gapped ones.
+//! Decisions about signers, the processes that hold keys: enrollment, build reports, quarantine and
+//! offline sessions.
+//!
+//! A signer reports its *build* (the SHA-256 of its binary), and governance can restrict new work
+//! to admitted builds. A security officer can *quarantine* a signer to take it out of use. In an
+//! *offline session*, custodians carry the log to an air-gapped signer and bring its responses
+//! back.
 
 use super::{DecisionResult, labels};
 use crate::{
@@ -8,7 +14,11 @@ use crate::{
     signer::{BuildReport, CUSTODIANS, Command, Enrolled, OfflineSessionCompleted, Quarantined},
 };
 
-/// Refuses signers that an officer has quarantined.
+/// Checks that none of `signers` is quarantined.
+///
+/// # Errors
+///
+/// [`ErrorCode::SignerQuarantined`] for the first one that is.
 pub fn check_trusted<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
@@ -23,8 +33,14 @@ pub fn check_trusted<'a>(
     }
 }
 
-/// Refuses signers whose build the quorum has not admitted. Call it only where signers get new work. Work under
-/// way goes on, because an old version isn't a theft.
+/// Checks that all `signers` run a build that governance admits. An empty build list admits any.
+///
+/// Call it only when assigning new work. Work in progress continues, because an outdated build is
+/// not evidence of a compromise.
+///
+/// # Errors
+///
+/// [`ErrorCode::BuildNotAdmitted`] if a signer runs another build or has not reported one.
 pub fn check_builds<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
@@ -47,7 +63,8 @@ pub fn check_builds<'a>(
     Ok(())
 }
 
-/// Records that the server has reached a signer, and what the signer runs. Also records a build that isn't admitted.
+/// Records that the server reached a connected signer, with the signer's signed build report. The
+/// build is recorded even if it is not admitted.
 pub(super) fn reach(
     state: &State,
     id: SignerId,
@@ -69,7 +86,7 @@ pub(super) fn reach(
     state.decide_signer(id, Command::Reach(report))
 }
 
-/// Whether the signer signed `text` with the identity key that the governance configuration lists.
+/// Whether `signature` is a valid signature of `text` by the signer's enrolled identity key.
 pub(super) fn has_signed(
     state: &State,
     signer: SignerId,
@@ -79,7 +96,7 @@ pub(super) fn has_signed(
     Ok(approval_message::verify(&enrollment(state, signer)?.identity_key, text, signature))
 }
 
-/// Refuses signers that the governance configuration doesn't name.
+/// Refuses any signer that is not enrolled in the governance configuration.
 pub(super) fn check_enrolled<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
@@ -97,14 +114,14 @@ fn enrollment(state: &State, signer: SignerId) -> Result<&Enrollment, Refusal> {
     state.governance.in_force()?.signers.get(&signer).ok_or_else(unknown)
 }
 
-/// Lets one officer quarantine a signer at once.
+/// Quarantines a signer immediately, on one security officer's authority.
 pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> DecisionResult {
     state.governance.in_force()?.require_role(quarantined.user, Role::Officer)?;
     state.decide_signer(id, Command::Quarantine(quarantined))
 }
 
-/// Records an offline session. It can also be recorded after the signer was quarantined, because what it
-/// signed before may be known to others.
+/// Records a completed offline session. This is allowed even after the signer was quarantined,
+/// because others may already have the signatures that it made.
 pub(super) fn offline_session(
     state: &State,
     completed_session: OfflineSessionCompleted,
@@ -126,7 +143,8 @@ pub(super) fn offline_session(
     state.decide_signer(id, Command::OfflineSession(completed_session))
 }
 
-/// Records a signer that the governance configuration names from now on, and its label.
+/// Returns the events for a newly enrolled signer and its initial label. `proposal` is `None` at
+/// genesis.
 pub(crate) fn enroll(
     state: &State,
     enrollment: &Enrollment,

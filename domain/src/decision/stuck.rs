@@ -1,7 +1,10 @@
-//! Recovery actions for transfers that their chain doesn't take (decision 0025). A cancellation spends the
-//! same UTXOs or account nonce as the payment and returns everything to the wallet, so at most one
-//! of the two takes effect. A child pays for its parent. A quorum can raise the max fee. Some
-//! transfers end because their transactions expired, or because others spent what they need.
+//! Recovery of stuck transfers, whose transactions don't confirm (decision 0025).
+//!
+//! A *cancellation* spends the same UTXOs or account nonce as the payment and returns everything to
+//! the wallet, so at most one of the two takes effect. A CPFP child pays the fee for its parent.
+//! Both are called *returns*, because they pay the wallet itself. A quorum can also raise the max
+//! fee. Some transfers instead end because their transactions expired, or because another
+//! transaction spent their inputs.
 
 use super::{
     DecisionResult, Events, freeze, observers,
@@ -18,8 +21,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Authorizes a cancellation, or a child that pays for its parent (CPFP). Both pay only the network
-/// and the wallet itself.
+/// Authorizes a cancellation or a CPFP child. Both pay only the network fee and the wallet itself.
 pub(super) fn authorize_return(
     state: &State,
     id: TransferId,
@@ -51,9 +53,10 @@ pub(super) fn authorize_return(
     state.decide_transfer(id, transfer::Command::Return { returned, max_cancellation_fee })
 }
 
-/// Returns the most that a cancellation may cost. If a quorum has abandoned the payment, this can
-/// be more than the approved max fee. Otherwise a payment that has become too cheap to confirm
-/// would block the nonces after its own.
+/// Returns the highest fee that a cancellation of this transfer may pay.
+///
+/// If a quorum approved the cancellation, this can exceed the transfer's max fee. Otherwise a
+/// payment whose fee has become too low to confirm would block all later nonces.
 pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     let intent = &attempts.request.intent;
     let governance =
@@ -61,7 +64,8 @@ pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
 }
 
-/// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.
+/// Refuses to fail a transfer if that would leave a nonce gap, which would block later transfers
+/// forever.
 pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     let Ok(request) = state.request(id) else { return Ok(()) };
     let wallet = state.active_wallet(request.intent.wallet)?;
@@ -73,14 +77,15 @@ pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Closes a transfer whose cancellation is final. Its holds are released, except for the fee.
+/// Closes a transfer whose cancellation is confirmed. Charges the fee and releases the rest of its
+/// holds.
 pub(super) fn confirm_cancellation(
     state: &State,
     id: TransferId,
     canceled_on_chain: CanceledOnChain,
     change: Vec<Utxo>,
 ) -> DecisionResult {
-    // The worker may repeat this step, for example after a crash.
+    // Idempotent, because the worker may repeat this step, for example after a crash.
     if matches!(state.transfer(id), Transfer::Closed(transfer::ClosedTransfer::CanceledOnChain)) {
         return Ok(Events::default());
     }
@@ -98,8 +103,8 @@ pub(super) fn confirm_cancellation(
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
-/// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
-/// again.
+/// Closes a transfer whose transactions have all expired, and releases its funds. `chains` has
+/// verified the expiry.
 pub(super) fn expire_attempts(
     state: &State,
     id: TransferId,
@@ -122,12 +127,12 @@ pub(super) fn expire_attempts(
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
-/// Returns the proposal whose quorum wants the transfer canceled.
+/// Returns the proposal that approved canceling the transfer on chain, if any.
 pub(crate) fn cancellation_proposal(transfer: &Transfer) -> Option<ProposalId> {
     transfer.attempts()?.cancellation_approved_by
 }
 
-/// Adds a transaction's change to the wallet.
+/// Adds `change` to the wallet. Each UTXO must be a distinct output of `transaction`.
 pub(super) fn add_change(
     state: &State,
     id: WalletId,
@@ -140,8 +145,9 @@ pub(super) fn add_change(
             let reason = "change must be an output of the transfer's own transaction";
             return ErrorCode::WalletState.refuse(reason);
         }
-        // The wallet knows only what it had before this decision. If a reorg had removed a
-        // UTXO that was reserved, the second one would be free for another transfer.
+        // The wallet aggregate sees only its state before this decision, so it can't detect
+        // duplicates. If a reorg had removed a reserved UTXO, the second copy would be free for
+        // another transfer to spend.
         if !outpoints.insert(utxo.outpoint.clone()) {
             let reason = format!("the change has the UTXO {} twice", utxo.outpoint);
             return ErrorCode::WalletState.refuse(reason);
@@ -151,7 +157,8 @@ pub(super) fn add_change(
     change.into_iter().map(add).collect()
 }
 
-/// Returns the transaction that has a confirmed payment's change: its child, if it has one.
+/// Returns the ID of the transaction that holds a confirmed payment's change: the CPFP child if
+/// there is one, otherwise the payment.
 pub(crate) fn transaction_with_change(
     transfer: &Transfer,
     attempt: u32,

@@ -1,5 +1,10 @@
-//! Wallets' tiers, which say how far their keys are from networks (`wallet/tier.rs`). A decision is
-//! refused if it would make any wallet warmer than its tier says.
+//! Checks that a wallet's key is as isolated as its tier (hot, warm or cold) claims.
+//!
+//! A tier constrains how many of the key's participants may be online or shared with hot wallets;
+//! `wallet/tier.rs` has the definitions. Decisions that create a key or a wallet, or change a key's
+//! participants, call these checks, and are refused if any wallet would end up warmer than its
+//! tier. An *offline* signer is air-gapped, and signs only when custodians hold an offline session
+//! with it.
 
 use crate::{
     ErrorCode, FundsModel, Network, Refusal, SignerId, State,
@@ -9,8 +14,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Checks the tiers of all wallets, as they would be if this key had these signers, and its wallet
-/// this tier. Wallets share signers, so another hot wallet can make a warm one hot.
+/// Checks the tiers of all wallets as they would be if key `changed` had these `signers` and its
+/// wallet had this `tier`. Wallets share signers, so adding a hot wallet can make a warm one hot.
 pub(super) fn check(
     state: &State,
     changed: &ActiveKey,
@@ -54,8 +59,8 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Refuses cold wallets on networks whose transactions expire before custodians have visited all
-/// participants.
+/// Refuses cold wallets on networks whose transactions would expire before custodians could
+/// complete the offline sessions.
 pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal> {
     let expires = match network.funds() {
         FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry | FundsModel::NodeBalance => {
@@ -73,8 +78,8 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
     ErrorCode::WalletTier.refuse(reason)
 }
 
-/// Refuses offline signers where nothing but a signer's own clock keeps a payment from being made twice. An offline
-/// host's date is typed by users.
+/// Refuses offline signers on networks where only the signer's clock prevents a double payment. An
+/// air-gapped host's date is entered by hand, so it can't be trusted for that.
 pub(super) fn check_clocks(
     governance: &ActiveGovernance,
     network: Network,
@@ -92,8 +97,8 @@ pub(super) fn check_clocks(
     ErrorCode::WalletTier.refuse(reason)
 }
 
-/// Refuses offline signers in protocols that need more than one offline session for each signature, and for
-/// keys in a Vault, which only a network reaches.
+/// Refuses offline participants if the protocol would need several offline sessions per signature,
+/// or if the key is in Vault, which is reachable only over a network.
 pub(super) fn check_participants<'a>(
     governance: &ActiveGovernance,
     protocol: Protocol,
@@ -112,8 +117,8 @@ pub(super) fn check_participants<'a>(
     }
 }
 
-/// Refuses a key with offline participants for which the log has too few witnesses, because it
-/// could never sign.
+/// Refuses a key with offline participants that would need more checkpoint cosignatures than the
+/// log has witnesses. Such a key could never sign.
 pub(super) fn check_witnesses(
     governance: &ActiveGovernance,
     plan: &CeremonyPlan,

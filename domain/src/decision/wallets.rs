@@ -1,4 +1,7 @@
-//! Rules for creating wallets and deriving their addresses.
+//! Decides wallet creation and address derivation.
+//!
+//! A wallet is one key on one network, and a key serves only one wallet. Each derived address has
+//! an [`AddressPath`], and can be assigned to the account that its deposits are credited to.
 
 use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
@@ -8,7 +11,8 @@ use crate::{
     wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
 };
 
-/// Returns the kind of signature that keys of this protocol make for networks, if any.
+/// Returns the kind of on-chain signature that the protocol produces, or `None` if no network
+/// accepts its signatures.
 const fn signs_for(protocol: Protocol) -> Option<SignatureKind> {
     match protocol {
         Protocol::FrostSecp256k1Tr | Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
@@ -22,6 +26,7 @@ const fn signs_for(protocol: Protocol) -> Option<SignatureKind> {
     }
 }
 
+/// Creates a wallet and assigns its key to it. The key must suit the network and the tier.
 pub(super) fn create_wallet(
     state: &State,
     id: WalletId,
@@ -44,15 +49,19 @@ pub(super) fn create_wallet(
     Ok(events.and(state.decide_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
 }
 
-/// Whether a wallet has only its key's own address. On networks with accounts, other addresses
-/// belong to child keys, and an HSM signs only with the key itself.
+/// Whether the wallet is limited to its key's own address. On account-based networks, further
+/// addresses need child keys, and an HSM signs only with the key itself.
 fn has_one_address(state: &State, wallet: &ActiveWallet) -> Result<bool, Refusal> {
     let key = state.key(wallet.key).existing()?;
     Ok(!wallet.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Threshold)
 }
 
-/// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
-/// same again.
+/// Returns the path of the wallet's next address on `branch`. The index is always 0 for a wallet
+/// that has a single address.
+///
+/// # Errors
+///
+/// Refuses if the wallet is not active.
 pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
     let wallet = state.active_wallet(id)?;
     let is_single = has_one_address(state, wallet)?;
@@ -62,6 +71,8 @@ pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressP
     })
 }
 
+/// Records a derived address and the account that owns it, if any. Repeating the command is a no-op
+/// for Lightning and single-address wallets.
 pub(super) fn derive_address(
     state: &State,
     id: WalletId,
@@ -80,7 +91,7 @@ pub(super) fn derive_address(
     }
     let requested = DerivedAddress { path: derived.path, account: derived.account };
     let is_known = wallet.addresses.get(&derived.address) == Some(&requested);
-    // A client needs only one address at our own node, because it can have many invoices.
+    // On our own Lightning node a client reuses one address, because it can have many invoices.
     if is_known && wallet.network.has_own_node() {
         wallet.check_not_rotated()?;
         return Ok(Events::default());
@@ -100,13 +111,15 @@ pub(super) fn derive_address(
     state.decide_wallet(id, wallet::Command::Derive(derived))
 }
 
+/// Returns the derivation path of one of the wallet's addresses.
 pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     let unknown =
         || Refusal::new(ErrorCode::AddressState, format!("{address} is no address of the wallet"));
     Ok(wallet.addresses.get(address).ok_or_else(unknown)?.path)
 }
 
-/// The address whose balance has what arrives at this one.
+/// Returns the path whose balance receives deposits to `address`. A Lightning node keeps a single
+/// balance, at the omnibus address.
 pub(super) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

@@ -1,93 +1,113 @@
-//! What a policy says about compliance, besides its rules.
+//! The compliance settings of a policy: sanctions lists, screening services, client classes, the
+//! Travel Rule and data retention.
+//!
+//! They configure how the compliance server and the screening decisions work. Which checks a given
+//! transfer needs is determined by the policy's rules instead.
 
 use super::{Label, MAX_WAIT_S, check::invalid, tighten::looser};
 use crate::{Refusal, counterparties::is_country, subjects::Purpose, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The compliance section of a policy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ComplianceRules {
+    /// The required sanctions lists, and how fresh they must be.
     pub lists: ListRules,
+    /// The retention periods for personal data.
     pub keep_years: KeepYears,
-    /// What follows from each level of risk that a screening service names.
+    /// For each screening service, the outcome of each risk level that it can return.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<Label, BTreeMap<Label, ScreeningOutcome>>,
-    /// `None` if the institution decides elsewhere whom it serves. Then nobody is refused here.
+    /// The rules for client eligibility. `None` if the institution manages that elsewhere, in which
+    /// case no client is refused here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientRules>,
-    /// `None`: the compliance server exchanges no messages with counterparty VASPs.
+    /// The Travel Rule settings. If `None`, the compliance server exchanges no messages with
+    /// counterparty VASPs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub travel_rule: Option<TravelRules>,
-    /// With 50, compliance officers also decide about one in 50 of the transfers and deposits that raise no doubt. So
-    /// nobody can guess why they look at one.
+    /// With `Some(n)`, compliance officers also review one in `n` of the transfers and deposits
+    /// that have no finding, so that a review does not reveal a suspicion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample: Option<u32>,
 }
 
-/// How messages about transfers are exchanged with counterparty VASPs. Rules with the checks `travel-rule` and
-/// `ownership` say which transfers need one.
+/// How Travel Rule messages are exchanged with counterparty VASPs. Policy rules with the
+/// `travel-rule` and `ownership` checks determine which transfers need one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TravelRules {
-    /// How long a client's proof counts that an address is their own.
+    /// How many days a client's proof of address ownership stays valid, from 1 to 366.
     pub proof_days: u16,
-    /// The countries whose institutions have `near_days` to respond, such as AT.
+    /// The two-letter codes, such as `AT`, of the countries whose VASPs have `near_days` to
+    /// respond.
     pub near: BTreeSet<Label>,
-    /// In working days.
+    /// The response deadline for VASPs in the `near` countries, in business days.
     pub near_days: u8,
-    /// In working days. For institutions elsewhere.
+    /// The response deadline for all other VASPs, in business days.
     pub far_days: u8,
-    /// What follows if an institution doesn't respond in time.
+    /// The outcome if a VASP misses its deadline. Can't be [`ScreeningOutcome::Clear`].
     pub overdue: ScreeningOutcome,
 }
 
-/// For how many years personal data is kept after a client has left.
+/// How many years personal data is retained after a client has left, by purpose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeepYears {
-    /// This also applies to cases about suspicions, because another time would show that there was a case.
+    /// For identity data. Also applies to cases about suspicious activity, because a different
+    /// period would reveal that a case existed.
     pub identity: u8,
+    /// For Travel Rule data.
     pub travel_rule: u8,
+    /// For contact details.
     pub contact: u8,
+    /// For data used in proofs of reserves.
     pub reserves: u8,
 }
 
 named_enum! {
-    /// What follows from the response of a screening service. The strictest is the last.
+    /// The action to take on a screening response, ordered from least to most strict.
     pub enum ScreeningOutcome {
+        /// The check passes.
         Clear = "clear",
-        /// Compliance officers decide.
+        /// Compliance officers must review it.
         Human = "human",
+        /// The check fails.
         Refuse = "refuse",
     }
 }
 
-/// Which clients can be paid out.
+/// The client classes, and how clients become eligible for withdrawals.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientRules {
-    /// The classes of clients, the lowest one first. Rules can apply to some of them.
+    /// The client classes, from lowest to highest. A policy rule can be scoped to some of them.
     pub classes: Vec<Label>,
-    /// The longest time until the first review of clients that the compliance server admits by itself, to
-    /// the lowest class. `None` if it can't admit any.
+    /// Lets the compliance server admit clients to the lowest class on its own, with their first
+    /// review due within this many seconds. `None` if it can't admit any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_admits_for_s: Option<u64>,
 }
 
+/// The sanctions list settings of a policy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListRules {
-    /// Nothing is paid or credited unless the compliance server has read each of these lists.
+    /// The required lists. No withdrawal or deposit is cleared unless the compliance server has
+    /// read all of them.
     pub need: BTreeSet<Label>,
-    /// How long ago the server may have read them.
+    /// The maximum time since each list was last read, in seconds.
     pub max_age_s: u64,
-    /// Users compare a name with a listed one if the two are at least this alike, in per cent.
+    /// The fuzzy-match threshold, from 50 to 100 percent. A name at least this similar to a listed
+    /// one goes to manual review.
     pub names_at: u8,
 }
 
 impl ComplianceRules {
-    /// What follows from a response. Humans review a level that the policy doesn't name, because vendors add some.
+    /// Returns the outcome for a risk `level` from `service`. An unknown level goes to manual
+    /// review, because vendors add new ones.
     pub fn outcome(&self, service: &Label, level: &str) -> ScreeningOutcome {
         let level = Label::try_from(level.to_owned()).ok();
         let levels = self.services.get(service).zip(level);
@@ -130,6 +150,8 @@ impl ComplianceRules {
         Ok(())
     }
 
+    /// Checks that these settings are at least as strict as `old`, as required of a policy that one
+    /// security officer enacts without a quorum.
     pub(super) fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         if self.services != old.services {
             return looser("other things follow from the responses of screening services");
@@ -159,9 +181,11 @@ impl ComplianceRules {
 }
 
 impl KeepYears {
-    /// What EU law requires (Regulation 2024/1624, article 77). Lawyers decide whether it applies.
+    /// The periods that EU law requires (Regulation 2024/1624, article 77). Whether it applies is a
+    /// question for legal counsel.
     pub const EU: Self = Self { identity: 5, travel_rule: 5, contact: 0, reserves: 0 };
 
+    /// Returns the retention period in years for data held for `purpose`.
     pub const fn for_purpose(&self, purpose: Purpose) -> u8 {
         match purpose {
             Purpose::Identity | Purpose::Case => self.identity,

@@ -1,55 +1,69 @@
-//! What a policy decided about a transfer. This is stored in the log.
+//! The result of evaluating a policy for a transfer: each rule's verdict, and the approvals, delay
+//! and screening checks that the transfer needs.
+//!
+//! It is stored in the log with the transfer's request, whether the transfer was allowed or denied.
 
 use super::{EffectKind, Label, Quorums};
 use crate::{Amount, Refusal, Timestamp, screening::ScreeningCheck};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The result of one rule that applied to a transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RuleVerdict {
-    /// The rule's id in the policy, or the kind's name for a built-in rule.
+    /// The rule's ID in the policy, or the name of its kind for a built-in rule.
     pub rule: Label,
+    /// The kind of rule, which determines the error code of a denial.
     pub kind: EffectKind,
+    /// Whether the rule allows the transfer.
     pub passed: bool,
-    /// What the rule looked at.
+    /// The values that the rule evaluated, by name.
     pub inputs: BTreeMap<Label, String>,
+    /// A human-readable explanation of the verdict.
     pub reason: String,
 }
 
-/// What a transfer was worth when it was requested.
+/// The value of a transfer in the policy's currency at the time of its request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Valuation {
+    /// The price source's currency, such as `usd`.
     pub currency: Label,
     /// The price of a whole unit of the asset, in minor units of the currency, such as cents.
     pub minor_units: Amount,
     /// When the price source signed the price.
     pub at: Timestamp,
-    /// Minor units for the whole amount, rounded up.
+    /// The value of the full amount in minor units, rounded up.
     pub value: Amount,
 }
 
+/// The result of evaluating a policy for one transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PolicyDecision {
+    /// The version of the policy that was evaluated.
     pub policy_version: u32,
-    /// The verdicts of all rules that applied, in the order of the rules' ids.
+    /// The verdicts of all rules that applied, sorted by rule ID.
     pub verdicts: Vec<RuleVerdict>,
-    /// Who must approve. Empty if a rule refuses the transfer.
+    /// The quorums that must approve. Empty if the transfer is denied.
     pub quorums: Quorums,
-    /// How long the transfer waits after its approval.
+    /// The time lock between approval and signing, in seconds.
     pub delay_s: u64,
-    /// What compliance must clear before users are asked, and the highest age of its result in
-    /// seconds.
+    /// The screening checks that must be clear before approvers vote, each with the maximum age of
+    /// its result in seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<ScreeningCheck, u64>,
-    /// `None` if there was no current price.
+    /// The transfer's value, or `None` if there was no current price.
     pub priced: Option<Valuation>,
 }
 
 impl PolicyDecision {
-    /// Returns the quorums that must approve the transfer, or the first rule that refuses it.
+    /// Returns the quorums that must approve the transfer, if the policy allows it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the refusal of the first rule that denies it.
     pub fn allowed(&self) -> Result<&Quorums, Refusal> {
         match self.verdicts.iter().find(|verdict| !verdict.passed) {
             None => Ok(&self.quorums),
@@ -59,6 +73,7 @@ impl PolicyDecision {
         }
     }
 
+    /// Returns the IDs of all rules that applied, whether or not they passed.
     pub fn rules(&self) -> Vec<Label> {
         self.verdicts.iter().map(|verdict| verdict.rule.clone()).collect()
     }

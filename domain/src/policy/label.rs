@@ -1,17 +1,22 @@
-//! Names that users give to things. They are never names of people, because the log can't forget.
+//! Validated display names, which appear in policies and in the messages that approvers sign.
+//!
+//! Invisible and bidirectional control characters are rejected, so that they can't disguise what a
+//! label reads as. A label must never be a person's name, because the log can't be erased.
 
 use crate::WalletId;
 use serde::{Deserialize, Serialize};
 
-/// The longest label. Companies have names of up to 160 characters (Companies House, UK).
+/// The maximum length of a label. Company names can be up to 160 characters (Companies House, UK).
 const MAX_CHARACTERS: usize = 200;
 
-/// What users call a wallet, a client, a destination, a rule or a group: 1 to 200 characters, all of which humans
-/// can see, with single spaces between them.
+/// The display name of a wallet, client, destination, rule or group.
+///
+/// It has 1 to 200 characters, none of them invisible, and no leading, trailing or repeated spaces.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Label(String);
 
+/// The error for a string that is not a valid [`Label`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "`{}` can't be a label: use 1 to 200 characters, single spaces between words, and nothing that humans can't see",
@@ -22,28 +27,30 @@ pub struct LabelError(String);
 const ALLOWLISTED: &str = "allowlisted";
 
 impl Label {
-    /// The label as it was written, unescaped.
+    /// Returns the label's text, unescaped.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// What approvers read for an account's own address in the successor of a rotated wallet, which
-    /// the allowlist doesn't have.
+    /// Returns the label that approvers see for an account's own address in a rotated wallet's
+    /// successor, which has no allowlist entry.
     pub(crate) fn own_at_successor() -> Self {
         Self("own-address-in-the-successor".to_owned())
     }
 
-    /// What approvers read for a wallet of ours that is refilled.
+    /// Returns the label that approvers see when the destination is our own wallet, in a refill.
     pub(crate) fn own_wallet(wallet: WalletId) -> Self {
         Self(format!("our wallet {wallet}"))
     }
 
-    /// Whether it is `allowlisted`, which in a rule's scope selects every destination with an allowlist entry of its own.
+    /// Whether this is `allowlisted`, which in a rule's scope selects every destination that has
+    /// its own allowlist entry.
     pub(crate) fn is_allowlisted(&self) -> bool {
         self.0 == ALLOWLISTED
     }
 
-    /// Whether it reads like one of the three labels above, which have a meaning that no allowlist entry may borrow.
+    /// Whether this could be mistaken for one of the three special labels above, which no allowlist
+    /// entry may use.
     pub(crate) fn is_reserved(&self) -> bool {
         let wallet = self.0.strip_prefix("our wallet ");
         *self == Self::own_at_successor()
@@ -51,16 +58,21 @@ impl Label {
             || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
     }
 
-    /// Whether it can be the id of a rule, a group, a currency, an operation or a cosigner: 1 to 40 of `a-z`, `0-9`
-    /// and `-`. Files and commands refer to these, and statements show several of them in one line.
+    /// Whether this is a valid identifier for a rule, group, currency, operation or cosigner: 1 to
+    /// 40 characters from `a-z`, `0-9` and `-`.
+    ///
+    /// Identifiers are restricted because files and commands refer to them, and approval messages
+    /// show several on one line.
     pub fn is_id(&self) -> bool {
         let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
         self.0.len() <= 40 && self.0.bytes().all(is_allowed)
     }
 }
 
-/// Whether humans can't see it, or it changes where they see other characters: controls, white space but a plain
-/// space, and what Unicode calls `Default_Ignorable_Code_Point`, which includes all marks of direction.
+/// Whether `character` is invisible or can change how other characters are displayed.
+///
+/// This covers control characters, whitespace other than a plain space, and Unicode's
+/// `Default_Ignorable_Code_Point`s, which include all bidirectional marks.
 pub fn is_hidden(character: char) -> bool {
     let ignorable = matches!(
         character,

@@ -1,6 +1,12 @@
-//! Policies: the rules that a transfer must pass before users are asked to approve it. All that apply must pass, so
-//! another rule never lets more pass, except the first that permits it, limits its fee or asks for approvals. Signers
-//! and auditors evaluate the policy again, and must get the same result.
+//! The policy engine: the rules that a transfer must pass before it goes to approvers.
+//!
+//! A [`Policy`] holds the destination allowlist, a list of [`PolicyRule`]s and per-network
+//! settings. Every rule that applies to a transfer must pass, so adding a rule can only restrict
+//! the policy. The exceptions are the first rule that permits a transfer, the first that limits its
+//! fee and the first that requires approvals, because a transfer needs one of each.
+//!
+//! The server evaluates the policy when a transfer is requested. Signers and auditors evaluate it
+//! again from the log and must get the same result, so evaluation has to be deterministic.
 
 mod check;
 mod compliance;
@@ -46,72 +52,78 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Destination {
+    /// The network on which the address may be paid.
     pub network: Network,
-    /// In its canonical spelling, or [`Address::ANY`].
+    /// The address in canonical form, or [`Address::ANY`] to allow every address on the network.
     pub address: Address,
-    /// Approvers see this name.
+    /// The name shown to approvers. Rule scopes select destinations by this label.
     pub label: Label,
-    /// The functions that wallets may call. A destination that has any gets no plain payments.
+    /// The contract functions that wallets may call. If there are any, the destination can't
+    /// receive plain withdrawals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<Function>,
 }
 
-/// The rules in force, until a quorum changes them or an officer tightens them.
+/// The transfer rules and related settings. They stay in force until a quorum replaces them or a
+/// security officer tightens them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
-    /// 1 in the governance configuration. Each change adds 1.
+    /// Starts at 1 in the initial governance configuration and increases by 1 with each change.
     pub version: u32,
     /// The allowlist.
     pub destinations: Vec<Destination>,
-    /// A transfer must pass all that apply to it, in any order.
+    /// The rules. A transfer must pass all that apply to it, and their order is irrelevant.
     pub rules: Vec<PolicyRule>,
-    /// The approvals that a book transfer needs. If there are none, nobody can book.
+    /// The approvals that a book transfer requires. If empty, book transfers are disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub book_transfers: Vec<Requirement>,
-    /// How many blocks make a deposit or a transfer final. The block that contains it is the first.
+    /// The number of blocks after which a deposit or transfer is confirmed, counting the block that
+    /// contains it.
     pub confirmations: BTreeMap<Network, u32>,
-    /// See [`Policy::finalized_after`].
+    /// Per-network overrides of the finality depth, in blocks. See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized_after: BTreeMap<Network, u32>,
-    /// The most that a cancellation may cost if a quorum approved it, in base units of the native
-    /// asset. The institution pays what is above the payment's max fee.
+    /// The highest fee for a cancellation that a quorum approved, in base units of the native
+    /// asset. The institution pays the part that exceeds the withdrawal's max fee.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cancellation_fees: BTreeMap<Network, Amount>,
-    /// A token is never removed, because earlier entries are about it.
+    /// The admitted tokens. A token is never removed, because earlier log entries refer to it.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
-    /// Who pays for internal transfers, and how much.
+    /// The account that pays for internal transfers on each network, and its spending limits.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gas_station: BTreeMap<Network, GasStation>,
-    /// The longest time that a proposal may stay open.
+    /// The longest time that a proposal may stay open, in seconds.
     pub proposal_lifetime_s: u64,
-    /// `None` if no rule looks at values.
+    /// The source of reference prices. Required if any rule compares fiat values.
     pub prices: Option<PriceSource>,
-    /// How often a proof of reserves is opened without a quorum.
+    /// The interval at which a proof of reserves is opened without a quorum, in seconds. `None` if
+    /// there is no schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserves_every_s: Option<u64>,
-    /// `None` for [`OfflineSessionLimits::USUAL`].
+    /// The time limits for air-gapped signers. `None` means [`OfflineSessionLimits::USUAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline_sessions: Option<OfflineSessionLimits>,
-    /// `None` if the institution has no compliance server.
+    /// The compliance settings. `None` if the institution has no compliance server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compliance: Option<ComplianceRules>,
 }
 
-/// Who pays for moves inside a wallet, which nobody approves.
+/// The fee account and limits for automatic internal transfers on one network, such as sweeps and
+/// gas top-ups. These transfers need no approval.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GasStation {
     /// The institution's own account in the network's native asset. It can also pay the fees for
-    /// any client's tokens.
+    /// any client's token transfers.
     pub account: AccountId,
-    /// The most that one move may cost, in base units of the native asset. Gas that is sent to an
-    /// address counts, because the move out of that address uses it.
+    /// The most that one internal transfer may cost, in base units of the native asset. Gas sent to
+    /// an address counts as cost, because the sweep from that address consumes it.
     pub max_fee: Amount,
-    /// The most that all moves of a day (UTC) may cost together.
+    /// The most that all internal transfers of one UTC day may cost together, in the same unit.
     pub per_day: Amount,
-    /// The institution's own node, on networks where wallets are with one.
+    /// The institution's own node, on networks where a node holds the wallet's funds (Lightning).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<OwnNode>,
 }
@@ -120,22 +132,23 @@ pub struct GasStation {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OwnNode {
-    /// Its address on the Bitcoin chain, to which more funds for it are paid.
+    /// The node's on-chain Bitcoin address, through which it is funded.
     pub funding: Address,
     /// The nodes to which it may open channels.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub peers: BTreeSet<Address>,
 }
 
-/// Who says what an asset is worth.
+/// The oracle that signs reference prices.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PriceSource {
-    /// Ed25519 public key that signs prices.
+    /// The Ed25519 public key that verifies price quotes.
     pub key: Bytes,
-    /// Such as `usd`.
+    /// The reference currency, such as `usd`.
     pub currency: Label,
-    /// Rules that need a newer price refuse the transfer.
+    /// The maximum age of a price, in seconds. A rule that needs a price refuses the transfer if
+    /// the price is older.
     pub max_age_s: u64,
 }
 
@@ -143,24 +156,27 @@ pub struct PriceSource {
 const DEFAULT_FINALIZED_AFTER: u32 = 100;
 
 impl Policy {
-    /// Returns after how many blocks no reorg is expected to undo a transaction. Until
-    /// then the server watches credited deposits and confirmed payments, and doesn't give back the
-    /// money of a canceled payment.
+    /// Returns the depth, in blocks, beyond which no reorg is expected to revert a transaction.
+    ///
+    /// Until then, the server keeps watching credited deposits and confirmed withdrawals, and
+    /// doesn't release the funds of a canceled withdrawal. The result is never less than the
+    /// network's required confirmations.
     pub fn finalized_after(&self, network: Network) -> u32 {
         let configured = self.finalized_after.get(&network).copied();
         let confirmations = self.confirmations.get(&network).copied();
-        // A payment on a node of ours is final at once.
+        // A payment through our own Lightning node is final immediately.
         let usual = if network.has_own_node() { 1 } else { DEFAULT_FINALIZED_AFTER };
         configured.unwrap_or(usual).max(confirmations.unwrap_or_default())
     }
 
-    /// Returns the most that a cancellation may cost if a quorum has abandoned the payment.
+    /// Returns the highest fee for a cancellation of `intent` that a quorum approved. It is at
+    /// least the intent's max fee.
     pub fn max_cancellation_fee(&self, intent: &Intent) -> Amount {
         let configured = self.cancellation_fees.get(&intent.network()).copied();
         configured.unwrap_or_default().max(intent.max_fee)
     }
 
-    /// Returns what the allowlist has for an address: the address itself, or `any`.
+    /// Returns the allowlist entry for an address, falling back to the network's `any` entry.
     pub fn listed(&self, network: Network, address: &Address) -> Option<&Destination> {
         let on_network =
             || self.destinations.iter().filter(move |destination| destination.network == network);
@@ -168,23 +184,24 @@ impl Policy {
         own.or_else(|| on_network().find(|destination| destination.address.is_any()))
     }
 
-    /// Returns the functions that the allowlist has for an address.
+    /// Returns the contract functions that the allowlist permits calling at an address.
     pub fn functions(&self, network: Network, address: &Address) -> &[Function] {
         self.listed(network, address).map_or(&[], |destination| &destination.calls)
     }
 
-    /// Returns the destinations that have functions.
+    /// Returns the allowlist entries that permit contract calls.
     pub fn contracts(&self) -> impl Iterator<Item = &Destination> {
         self.destinations.iter().filter(|destination| !destination.calls.is_empty())
     }
 
-    /// Returns the allowlist's name for a destination.
+    /// Returns the label of the allowlist entry that matches an address.
     pub fn label(&self, network: Network, address: &Address) -> Option<&Label> {
         self.listed(network, address).map(|destination| &destination.label)
     }
 
-    /// Returns a test of whether a label in a scope selects a destination on one of the scope's networks.
-    /// `allowlisted` always passes, because it also selects future entries.
+    /// Returns a predicate for whether a label in a scope selects a destination on one of the
+    /// scope's networks. The special label `allowlisted` always matches, because it also selects
+    /// future entries.
     fn label_matcher(&self) -> impl Fn(&Scope, &Label) -> bool {
         let mut networks = BTreeMap::<_, Vec<_>>::new();
         for destination in &self.destinations {
@@ -197,10 +214,12 @@ impl Policy {
         }
     }
 
-    /// Returns `rules` without the destination labels that this policy's allowlist lacks, and without the rules that
-    /// select only such labels. Under this allowlist, the result decides every transfer as `rules` do.
+    /// Returns `rules` without the destination labels that are missing from this policy's
+    /// allowlist, dropping any rule that selects only such labels. Under this allowlist, the result
+    /// decides every transfer exactly as `rules` do.
     ///
-    /// Call it after removing a destination, because [`Self::check`] refuses a label that matches nothing.
+    /// Call this after removing a destination, because [`Self::check`] rejects a label that matches
+    /// nothing.
     pub fn without_unlisted_labels(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
         let matches = self.label_matcher();
         let pruned = rules.iter().cloned().filter_map(|mut rule| {
@@ -212,22 +231,25 @@ impl Policy {
         pruned.collect()
     }
 
-    /// Returns the client's class. Without one of this policy it is the lowest, because rules for classes would otherwise
-    /// not apply to deposits of clients who aren't admitted yet.
+    /// Returns the client's compliance class, or `None` if the policy defines no classes.
+    ///
+    /// A client without a class in this policy gets the lowest one. Otherwise class-scoped rules
+    /// would not apply to the deposits of clients who aren't admitted yet.
     pub fn class<'a>(&'a self, clients: &'a Clients, client: ClientId) -> Option<&'a Label> {
         let classes = &self.compliance.as_ref()?.clients.as_ref()?.classes;
         let own = clients.class(client).filter(|class| classes.contains(class));
         own.or_else(|| classes.first())
     }
 
-    /// Whether a rule applies to clients of all classes. If it has the highest one and is no permit, it has all others.
+    /// Returns whether a scope covers every client class. Checking the highest class is enough,
+    /// because a valid rule other than a permit includes all classes below the ones it names.
     pub(crate) fn is_for_all_classes(&self, scope: &Scope) -> bool {
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());
         let highest = clients.and_then(|rules| rules.classes.last());
         scope.classes.is_empty() || highest.is_some_and(|class| scope.classes.contains(class))
     }
 
-    /// Returns every group that a rule or a book transfer asks.
+    /// Returns every approver group that a rule or the book transfer setting refers to.
     pub fn groups(&self) -> BTreeSet<&Label> {
         let requirements = self.required().flat_map(|(_, requirements)| requirements);
         requirements.chain(&self.book_transfers).map(|required| &required.group).collect()

@@ -1,29 +1,42 @@
-//! Quantities in policy files, such as `2.5 litecoin-regtest/ltc`, `10000.00 usd` and `20 transfers`.
-//! Nothing is rounded: too many decimal places are refused.
+//! Parses and formats the quantities in policy files, such as `2.5 litecoin-regtest/ltc`,
+//! `10000.00 usd` and `20 transfers`.
+//!
+//! Files use decimal units, while a [`Policy`] stores integers: base units of an asset, or minor
+//! units (cents) of the reference currency. Nothing is rounded; a quantity with too many decimal
+//! places is rejected.
 
 use super::{Label, Policy, VelocityLimit};
 use crate::{Amount, Asset, Tokens};
 
+/// An error in a quantity or another rule parameter of a policy file.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum QuantityError {
+    /// The number is malformed or too large, or has too many decimal places.
     #[error("`{text}` is not a quantity with at most {places} decimal places")]
     Decimal { text: String, places: u8 },
+    /// The unit is missing or not recognized.
     #[error(
         "`{0}` has no unit: write `<quantity> <network>/<symbol>`, `<value> <currency>` or `<count> transfers`"
     )]
     Unit(String),
+    /// The policy doesn't define the token, so its decimal places are unknown.
     #[error(
         "the policy has no token `{0}`: add `[tokens.\"{0}\"]`, so that its decimals are known"
     )]
     Token(Asset),
+    /// The value isn't in the currency of the policy's price source.
     #[error("`{text}` is not in {currency}, the currency of the policy's prices")]
     Currency { text: String, currency: Label },
+    /// An approval requirement doesn't have the form `<count> of <group>`.
     #[error(
         "`{0}` doesn't say who must approve: write `<count> of <group>`, such as `2 of treasury`"
     )]
     Requirement(String),
+    /// The parameter isn't what the rule expects, which `wanted` describes.
     #[error("`{text}` is not {wanted}")]
     Other { text: String, wanted: &'static str },
+    /// A rule without parameters is set to `false`.
     #[error("`{0} = false` says nothing, so remove the rule")]
     Off(&'static str),
 }
@@ -34,11 +47,12 @@ impl QuantityError {
     }
 }
 
-/// Decimal places of a currency.
+/// The number of decimal places of the reference currency.
 pub const CENTS: u8 = 2;
 
 impl VelocityLimit {
-    /// Reads an amount of an asset, a value in the currency of the policy's prices, or a number of transfers.
+    /// Parses an asset amount, a value in the policy's reference currency, or a number of
+    /// transfers.
     pub(super) fn read(text: &str, policy: &Policy) -> Result<Self, QuantityError> {
         let unknown = || QuantityError::Unit(text.to_owned());
         let (number, unit) = text.split_once(' ').ok_or_else(unknown)?;
@@ -54,12 +68,13 @@ impl VelocityLimit {
                 units: parse_amount(number, places(&policy.tokens, asset)?)?,
             });
         }
-        // An id has no `/`. Otherwise a mistyped asset would count as a currency.
+        // Ids can't contain `/`, which keeps a mistyped asset from being taken for a currency.
         let is_currency = Label::try_from(unit.to_owned()).is_ok_and(|label| label.is_id());
         if !is_currency {
             return Err(unknown());
         }
-        // Without a price source, `Policy::check` refuses every value.
+        // Without a price source, any currency is accepted here, and `Policy::check` rejects the
+        // rule.
         let currency = policy.prices.as_ref().map(|source| &source.currency);
         if let Some(currency) = currency.filter(|currency| currency.to_string() != unit) {
             return Err(QuantityError::Currency {
@@ -70,8 +85,10 @@ impl VelocityLimit {
         Ok(Self::Value { minor_units: parse_amount(number, CENTS)? })
     }
 
-    /// The policy was checked, so it has every token of which a rule names an amount, and a price source
-    /// if a rule names a value.
+    /// Formats the limit for a policy file.
+    ///
+    /// `policy` must have passed [`Policy::check`], so that it defines every token that a rule
+    /// names, and a price source if a rule names a value.
     pub(super) fn write(self, policy: &Policy) -> String {
         match self {
             Self::Amount { asset, units } => {
@@ -87,7 +104,7 @@ impl VelocityLimit {
     }
 }
 
-/// Reads an amount of an asset, in base units.
+/// Parses an asset amount into base units, rejecting values and transfer counts.
 pub(super) fn read_asset_amount(
     text: &str,
     policy: &Policy,
@@ -100,12 +117,21 @@ pub(super) fn read_asset_amount(
     }
 }
 
-/// Returns the decimal places of an asset.
+/// Returns the number of decimal places of an asset.
+///
+/// # Errors
+///
+/// [`QuantityError::Token`] if the asset is a token that `tokens` doesn't define.
 pub fn places(tokens: &Tokens, asset: Asset) -> Result<u8, QuantityError> {
     tokens.decimals(asset).ok_or(QuantityError::Token(asset))
 }
 
-/// Returns smallest units.
+/// Parses a decimal number into the smallest unit: `2.5` with two places is 250.
+///
+/// # Errors
+///
+/// [`QuantityError::Decimal`] if `text` isn't a plain unsigned decimal, has more than `places`
+/// decimal places, or overflows.
 pub fn parse_amount(text: &str, places: u8) -> Result<Amount, QuantityError> {
     let refuse = || QuantityError::Decimal { text: text.to_owned(), places };
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
@@ -120,7 +146,7 @@ pub fn parse_amount(text: &str, places: u8) -> Result<Amount, QuantityError> {
     Ok(Amount::new(units))
 }
 
-/// Writes an amount without zeros at the end.
+/// Formats an amount as a decimal number without trailing zeros. The inverse of [`parse_amount`].
 pub fn format_amount(amount: Amount, places: u8) -> String {
     let text = amount.with_decimals(places);
     if !text.contains('.') {

@@ -1,56 +1,72 @@
-//! One rule of a policy: which transfers it applies to, and what it requires of them.
+//! A single policy rule: its *scope* selects the transfers that it applies to, and its *effect* is
+//! what it requires of them. The effects are implemented in `rules/`.
 
 use super::{Destination, Label, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
 use crate::{Amount, Asset, ClientId, Network, UserId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// One rule of a [`Policy`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRule {
+    /// The rule's name, which appears in verdicts, refusals and approval messages.
     pub id: Label,
+    /// The transfers that the rule applies to.
     #[serde(default, skip_serializing_if = "Scope::is_everything")]
     pub scope: Scope,
+    /// What the rule requires of those transfers.
     pub effect: RuleEffect,
 }
 
-/// The transfers to which a rule applies: those that match every set. An empty set matches all.
+/// The transfers that a rule applies to: those that match every set. An empty set matches
+/// everything.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scope {
+    /// The asset being transferred. An NFT matches by its collection.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub assets: BTreeSet<Asset>,
+    /// The network of the transfer.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub networks: BTreeSet<Network>,
+    /// The source wallet.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub wallets: BTreeSet<WalletId>,
+    /// The tier of the source wallet.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub wallet_tiers: BTreeSet<Tier>,
+    /// The client whose account is debited.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clients: BTreeSet<ClientId>,
-    /// The classes that the policy gives clients.
+    /// The client's compliance class. See [`Policy::class`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub classes: BTreeSet<Label>,
-    /// Labels of destinations on the allowlist, or `allowlisted` for all of them except `any`.
+    /// The label of the destination's allowlist entry. The special label `allowlisted` selects
+    /// every entry except `any`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub destinations: BTreeSet<Label>,
+    /// The user who requested the transfer.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub initiators: BTreeSet<UserId>,
-    /// Only transfers above this.
+    /// Restricts the rule to transfers strictly above this threshold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over: Option<Threshold>,
 }
 
+/// The amount or value above which a rule applies.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Threshold {
-    /// In base units. The rule doesn't apply to other assets.
+    /// An amount in base units. The rule doesn't apply to other assets.
     Amount { asset: Asset, units: Amount },
-    /// In minor units of the reference currency, such as cents.
+    /// A value in minor units of the reference currency, such as cents.
     Value { minor_units: Amount },
 }
 
 impl Threshold {
+    /// Parses the `over` key of a rule in a policy file.
     pub(super) fn read(text: &str, policy: &Policy) -> Result<Self, QuantityError> {
         match VelocityLimit::read(text, policy)? {
             VelocityLimit::Amount { asset, units } => Ok(Self::Amount { asset, units }),
@@ -70,11 +86,13 @@ impl From<Threshold> for VelocityLimit {
 }
 
 impl Scope {
+    /// Returns whether the scope has no conditions, and so matches every transfer.
     pub fn is_everything(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether `destinations` selects a payee with this allowlist entry, or with none.
+    /// Returns whether `destinations` selects a destination, given its allowlist entry (`None` if
+    /// it has none).
     pub fn fits_destination(&self, listed: Option<&Destination>) -> bool {
         self.destinations.is_empty()
             || listed.is_some_and(|listed| {
@@ -83,12 +101,13 @@ impl Scope {
             })
     }
 
-    /// Whether `destinations` has `allowlisted`, so that it also selects entries that are added later.
+    /// Returns whether `destinations` contains `allowlisted`, which also selects entries added
+    /// later.
     pub(crate) fn selects_all_allowlisted(&self) -> bool {
         self.destinations.iter().any(Label::is_allowlisted)
     }
 
-    /// Whether the sets about wallets, their tiers, networks and assets match.
+    /// Returns whether the conditions on wallet, tier, network and asset match.
     pub(super) fn fits_wallet(
         &self,
         wallet: WalletId,
@@ -102,12 +121,13 @@ impl Scope {
             && fits(&self.wallet_tiers, &tier)
     }
 
-    /// Whether the rule applies on a network whose wallets can hold the asset.
+    /// Returns whether the scope includes a network whose wallets can hold the asset.
     pub(super) fn has_networks_of(&self, asset: Asset) -> bool {
         self.networks.is_empty() || self.networks.iter().any(|network| network.holds(asset))
     }
 
-    /// Whether the rule depends only on the wallet and the asset, and not on who is paid, who asks or how much.
+    /// Returns whether the scope depends only on the wallet and the asset, and not on the client,
+    /// destination, initiator or amount.
     pub(super) fn is_about_wallets(&self) -> bool {
         self.clients.is_empty()
             && self.classes.is_empty()
@@ -116,7 +136,8 @@ impl Scope {
             && self.over.is_none()
     }
 
-    /// Whether this scope surely contains all transfers of the other.
+    /// Returns whether this scope is certain to match every transfer that `other` matches. The
+    /// check is conservative: `false` doesn't prove the opposite.
     pub fn covers(&self, other: &Self) -> bool {
         fn contains_all<T: Ord>(wide: &BTreeSet<T>, narrow: &BTreeSet<T>) -> bool {
             wide.is_empty() || (!narrow.is_empty() && narrow.is_subset(wide))

@@ -1,15 +1,15 @@
-//! Lengths of time in policy files, such as `1d 12h`.
+//! Parses and formats the durations in policy files, such as `1d 12h`.
 
 use crate::TextError;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A length of time, in seconds.
+/// A duration in seconds, written as whole days, hours, minutes and seconds, such as `1d 12h`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeSpan(pub u64);
 
-/// From the longest to the shortest. Lengths of time must be written in this order.
+/// Each unit with its length in seconds, in the order in which units must be written.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
 impl TryFrom<String> for TimeSpan {

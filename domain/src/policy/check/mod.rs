@@ -1,5 +1,11 @@
-//! Checks that a policy can be applied without surprises. It doesn't look at who is in which group,
-//! because that changes without the policy.
+//! Validates a policy before it is proposed or enacted, rejecting anything malformed, unsafe or
+//! misleading.
+//!
+//! Group membership changes independently of the policy, so it is checked in `governance/rights.rs`
+//! instead. Problems that only deserve a warning are reported by `lint`.
+//!
+//! A rule's *scope* selects the transfers that it applies to, and a *permit* is a rule that allows
+//! them at all. A client's *class* is its level in the policy; a lower class never allows more.
 
 use super::{
     Destination, EffectKind, GasStation, OfflineSessionLimits, Policy, PolicyRule, PriceSource,
@@ -12,17 +18,19 @@ use std::collections::BTreeSet;
 #[cfg(test)]
 mod tests;
 
-/// The longest delay, cooling-off and lifetime of a proposal: 30 days. `usage::KEEP_S` depends on this too.
+/// The upper bound on delays, cooling-off periods and proposal lifetimes: 30 days, in seconds.
+/// `usage::KEEP_S` depends on it.
 pub const MAX_WAIT_S: u64 = 30 * 86_400;
-/// The longest time for which a price counts: a week.
+/// The upper bound on how long a price stays valid: one week, in seconds.
 pub const MAX_PRICE_S: u64 = 7 * 86_400;
-/// The shortest time between two scheduled proofs of reserves: an hour.
+/// The minimum interval between scheduled proofs of reserves: one hour, in seconds.
 pub const MIN_EPOCH_S: u64 = 3_600;
-/// The longest policy as JSON, in bytes. An entry of the log has it twice, in 2 MiB.
+/// The maximum size of a policy as JSON, in bytes. A log entry of up to 2 MiB must hold it twice.
 const MAX_BYTES: usize = 1_000_000;
+/// The maximum number of rules in a policy.
 pub const MAX_RULES: usize = 1_000;
 const MAX_TOKENS: usize = 1_000;
-/// With more decimals, a whole unit exceeds 2^128 base units.
+/// With more decimals, one whole unit would exceed 2^128 base units.
 const MAX_DECIMALS: u8 = 38;
 
 pub(super) fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
@@ -30,6 +38,12 @@ pub(super) fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
 }
 
 impl Policy {
+    /// Validates the policy on its own, without regard to the enrolled users or the previous
+    /// policy.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first problem found, typically as [`ErrorCode::PolicyInvalid`].
     pub fn check(&self) -> Result<(), Refusal> {
         self.check_length()?;
         self.check_settings()?;
@@ -42,7 +56,7 @@ impl Policy {
             if !ids.insert(&rule.id) {
                 return invalid(format!("two rules are called {}", rule.id));
             }
-            // Such a rule reads as if it protected something, but never applies.
+            // A rule with an unmatched label looks like a safeguard but never applies.
             if let Some(label) =
                 rule.scope.destinations.iter().find(|label| !matches(&rule.scope, label))
             {
@@ -61,6 +75,7 @@ impl Policy {
         self.check_anybody()
     }
 
+    /// Validates the contract functions that the allowlist permits.
     fn check_functions(&self) -> Result<(), Refusal> {
         for Destination { network, address, label, calls } in self.contracts() {
             if !network.has_calls() || address.is_any() {
@@ -71,7 +86,8 @@ impl Policy {
             if calls.iter().collect::<BTreeSet<_>>().len() != calls.len() {
                 return invalid(format!("{label} has the same function twice"));
             }
-            // In a collection, `approve` with 0 would give away the item with that number.
+            // Revocations are exempt only for fungible tokens. On an NFT collection, `approve` with
+            // 0 would give away token ID 0.
             let is_fungible = self.tokens.credits_all(*network, address);
             for function in
                 calls.iter().filter(|function| !(is_fungible && function.is_revocation()))
@@ -94,7 +110,8 @@ impl Policy {
         invalid("book-transfers: two or more must approve")
     }
 
-    /// Refuses a policy that doesn't fit into an entry of the log, before anybody is asked about it.
+    /// Refuses a policy that is too large for a log entry, before approvers are asked to vote on
+    /// it.
     fn check_length(&self) -> Result<(), Refusal> {
         let bytes = serde_json::to_vec(self).map_or(usize::MAX, |text| text.len());
         if bytes <= MAX_BYTES {
@@ -108,7 +125,8 @@ impl Policy {
         ))
     }
 
-    /// Checks that the allowlist has the destination `any` only if a limit over time says how much can be paid.
+    /// Checks that a velocity limit covers every network whose allowlist has the wildcard
+    /// destination `any`.
     fn check_anybody(&self) -> Result<(), Refusal> {
         for Destination { network, .. } in
             self.destinations.iter().filter(|destination| destination.address.is_any())
@@ -125,6 +143,7 @@ impl Policy {
         Ok(())
     }
 
+    /// Checks that addresses and labels are unique on each network, and that no label is reserved.
     fn check_allowlist(&self) -> Result<(), Refusal> {
         let mut places = BTreeSet::new();
         let mut labels = BTreeSet::new();
@@ -147,7 +166,7 @@ impl Policy {
         Ok(())
     }
 
-    /// Checks everything except the rules.
+    /// Validates everything except the rules.
     fn check_settings(&self) -> Result<(), Refusal> {
         self.check_allowlist()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
@@ -159,8 +178,8 @@ impl Policy {
         if self.finalized_after.iter().any(finalizes_too_early) {
             return invalid("finalized_after must be at least a network's confirmations");
         }
-        // A node's new gate counts its events from 1 again. If anything there waited for a second block, that would look
-        // like a reorg.
+        // A replaced Lightning gate numbers its events from 1 again. That would look like a reorg
+        // to anything still waiting for a second block.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
             return invalid(
@@ -238,7 +257,8 @@ impl Policy {
                     "{asset} has no decimals: nobody can have part of an item"
                 ));
             }
-            // Addresses in another case can mean the same contract, so all are compared in lower case.
+            // Compare in lowercase, because addresses that differ only in case can be the same
+            // contract.
             let contract = token.id.contract().as_str().to_ascii_lowercase();
             if !contracts.insert((asset.network(), contract)) {
                 return invalid(format!("{asset} has the contract of another token"));
@@ -253,7 +273,8 @@ impl Policy {
         Ok(())
     }
 
-    /// Checks that every token of the `old` policy is still the same, because earlier entries are about it.
+    /// Checks that every token of the `old` policy keeps its ID and decimals, because earlier log
+    /// entries refer to it.
     pub(crate) fn check_keeps_tokens(&self, old: &Self) -> Result<(), Refusal> {
         let is_kept = |(asset, was): &(&Asset, &Token)| {
             let now = self.tokens.0.get(*asset);
@@ -268,8 +289,8 @@ impl Policy {
         }
     }
 
-    /// Checks that the policy has the classes of clients to which a rule applies, and that a lower class allows nothing
-    /// more, because one officer or a compromised server can lower a client's class.
+    /// Checks that the client classes in a rule's scope exist, and that a lower class never allows
+    /// more. One officer or a compromised server can lower a client's class.
     fn check_classes(&self, rule: &PolicyRule) -> Result<(), Refusal> {
         let PolicyRule { scope, effect, .. } = rule;
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());
@@ -278,7 +299,8 @@ impl Policy {
             return invalid(format!("`compliance.clients` has no class `{class}`"));
         }
         let is_permit = effect.kind() == EffectKind::Permit;
-        // From the lowest class on: first those to which the rule applies, or for a permit those to which it doesn't.
+        // From the lowest class up, the classes in scope must come first for a restriction, and
+        // last for a permit.
         if classes.is_sorted_by_key(|class| scope.classes.contains(class) == is_permit) {
             return Ok(());
         }
@@ -318,7 +340,7 @@ impl Policy {
         rule.effect.inner().check(self, &rule.scope)
     }
 
-    /// Refuses amounts of unknown tokens, because nobody knows their decimals.
+    /// Refuses an amount of a single NFT, or of an unknown token, whose decimals are unknown too.
     pub(super) fn require_decimals(&self, asset: Asset) -> Result<(), Refusal> {
         match self.tokens.decimals(asset) {
             Some(_) if asset.item().is_some() => refuse_item(asset),
@@ -327,6 +349,7 @@ impl Policy {
         }
     }
 
+    /// Refuses a value-based rule if the policy has no price source.
     pub(super) fn require_price_source(&self) -> Result<(), Refusal> {
         match self.prices {
             Some(_) => Ok(()),
@@ -334,7 +357,8 @@ impl Policy {
         }
     }
 
-    /// Returns what each rule asks of users, step by step.
+    /// Returns every list of approval requirements with its rule. A tiered rule yields one list for
+    /// each tier.
     pub fn required(&self) -> impl Iterator<Item = (&PolicyRule, &[Requirement])> {
         self.rules.iter().flat_map(|rule| {
             rule.effect.inner().required().into_iter().map(move |require| (rule, require))
@@ -342,7 +366,8 @@ impl Policy {
     }
 }
 
-/// Refuses a rule about a single item. It would never apply, because evaluation looks at collections.
+/// Refuses a rule about a single NFT. It would never apply, because evaluation matches whole
+/// collections.
 fn refuse_item(item: Asset) -> Result<(), Refusal> {
     invalid(format!(
         "it is about {item}: rules are about whole collections, so name {}",
@@ -350,6 +375,7 @@ fn refuse_item(item: Asset) -> Result<(), Refusal> {
     ))
 }
 
+/// Checks that the duration setting `name` does not exceed [`MAX_WAIT_S`].
 pub(super) fn wait(name: &str, seconds: u64) -> Result<(), Refusal> {
     if seconds <= MAX_WAIT_S {
         return Ok(());

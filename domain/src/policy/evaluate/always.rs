@@ -1,5 +1,8 @@
-//! Rules that hold under every policy. Each transfer needs a permit, a destination on the allowlist
-//! or in a wallet of ours, a limit of its fee, and approvals.
+//! The built-in rules, which apply under every policy and make it deny by default.
+//!
+//! Every transfer needs a *permit* (a rule that allows it at all), a destination that is
+//! allowlisted or in one of our wallets, a rule that caps its fee, and a quorum that can be met
+//! without its initiator. They are evaluated last, from the verdicts of the policy's own rules.
 
 use super::{Evaluation, RuleOutcome};
 use crate::{
@@ -9,8 +12,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// The kinds of these rules, which use the kinds' names as ids. No rule of a policy may have such
-/// an id.
+/// The kinds of the built-in rules. Each uses its kind's name as its ID, so no policy rule may have
+/// one of these IDs.
 pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] = [
     EffectKind::Permit,
     EffectKind::Allowlist,
@@ -19,14 +22,15 @@ pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] = [
     EffectKind::MakerNotChecker,
 ];
 
-/// Returns why a refill passes rules about the payee.
+/// Returns the verdict reason for a refill, a transfer to our own `wallet`, which is exempt from
+/// rules about the payee.
 pub(in crate::policy) fn refill_reason(wallet: WalletId) -> String {
     format!("it refills our wallet {wallet}")
 }
 
 impl Evaluation<'_> {
-    /// Returns in words whose address the destination is, if it needs no place on the allowlist because it is
-    /// ours. Signers derive that address again.
+    /// Describes the destination if it is our own address and so needs no allowlist entry. Signers
+    /// re-derive that address to verify it.
     pub(in crate::policy) fn own_address(&self) -> Option<String> {
         if let Some(wallet) = self.case.refills {
             return Some(refill_reason(wallet));
@@ -64,9 +68,11 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Adds the verdicts of the built-in rules to those of the policy's own. A payment for which nobody is asked, or
-    /// whose fee has no limit, is refused. So rules for some classes of clients don't count there: one officer, or a
-    /// compromised server, can lower a client's class.
+    /// Appends the verdicts of the built-in rules to those of the policy's own rules.
+    ///
+    /// A transfer that needs no approvals or has no fee cap is denied. Rules that apply only to
+    /// some client classes don't satisfy these requirements, because one officer or a compromised
+    /// server can lower a client's class.
     pub(super) fn add_built_in_verdicts(
         &self,
         quorums: &Quorums,
@@ -118,7 +124,7 @@ impl Evaluation<'_> {
             (EffectKind::MakerNotChecker, maker_not_checker),
         ];
         for (kind, response) in responses {
-            // A test checks that all names of kinds are labels.
+            // Never fails: a test checks that the name of every kind is a valid label.
             if let Ok(rule) = Label::try_from(kind.id().to_owned()) {
                 verdicts.push(response.verdict(rule, kind));
             }

@@ -1,5 +1,9 @@
-//! Evaluates a policy. Every rule that applies must pass, in any order, and so must the built-in ones. What the rules
-//! ask for is combined: the most approvals of each group, the longest delay, and all checks of compliance.
+//! Evaluates a policy for one transfer: on request, and again before signers sign.
+//!
+//! A rule applies if the transfer matches its *scope*. Every applicable rule must pass, regardless
+//! of order, and so must the built-in rules in `always.rs`. Their requirements are merged: the
+//! highest number of approvals from each group, the longest delay, and the union of the screening
+//! checks.
 
 mod always;
 mod value;
@@ -15,16 +19,16 @@ use std::collections::{BTreeMap, BTreeSet};
 #[cfg(test)]
 mod tests;
 
-/// How one rule judges a transfer.
+/// The result of evaluating one rule, including what it requires if it passes.
 pub(crate) struct RuleOutcome {
     pub(super) passed: bool,
     pub(super) reason: String,
     pub(super) inputs: BTreeMap<Label, String>,
-    /// The approvals that the rule asks for, if it passes.
+    /// The approvals that the rule requires.
     pub(super) require: Vec<Requirement>,
-    /// How long the transfer waits, if the rule passes.
+    /// The time lock that the rule requires, in seconds.
     pub(super) delay_s: u64,
-    /// What compliance must clear.
+    /// The screening checks that the rule requires.
     pub(super) cleared: Option<Cleared>,
 }
 
@@ -44,7 +48,8 @@ impl RuleOutcome {
         Self::new(false, reason)
     }
 
-    /// Adds something that the rule looked at. A name that isn't a label is a bug, and left out.
+    /// Records a value that the rule evaluated. A `name` that is not a valid label is a bug, and
+    /// the input is dropped.
     pub(super) fn with_input(mut self, name: &str, value: &impl ToString) -> Self {
         if let Ok(name) = Label::try_from(name.to_owned()) {
             self.inputs.insert(name, value.to_string());
@@ -58,17 +63,20 @@ impl RuleOutcome {
     }
 }
 
-/// A transfer, and what several rules need to know about it.
+/// The context shared by all rules while one transfer is evaluated.
 pub(crate) struct Evaluation<'a> {
     pub(super) policy: &'a Policy,
     pub(super) case: &'a PolicyInput<'a>,
-    /// The destination's entry on the allowlist.
+    /// The destination's allowlist entry, if it has one.
     pub(super) listed: Option<&'a Destination>,
-    /// What the transfer is worth, or why its value is unknown.
+    /// The transfer's value, or the reason why it is unknown.
     pub(super) priced: Result<Valuation, String>,
 }
 
 impl Policy {
+    /// Evaluates all applicable rules, including the built-in ones, for a transfer.
+    ///
+    /// A denial is part of the result: see [`PolicyDecision::allowed`].
     pub fn evaluate(&self, case: &PolicyInput<'_>) -> PolicyDecision {
         let intent = case.intent;
         let evaluation = Evaluation {
@@ -81,8 +89,9 @@ impl Policy {
         let mut require = Vec::new();
         let mut delay_s = 0;
         let mut checks = BTreeMap::new();
-        // One officer or a compromised server can lower a client's class. So the rules that apply to every class must ask
-        // for a valid quorum on their own, which a built-in rule checks with this second set.
+        // One officer or a compromised server can lower a client's class, so the rules that apply
+        // to every class must require a valid quorum on their own. A built-in rule checks that
+        // against this second set.
         let mut require_for_all_classes = Vec::new();
         for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {
             let Some(response) = evaluation.evaluate_rule(rule) else { continue };
@@ -102,7 +111,7 @@ impl Policy {
         let quorums_for_all_classes = Quorums::resolve(&require_for_all_classes, case.facts.groups);
         evaluation.add_built_in_verdicts(&quorums, &quorums_for_all_classes, &mut verdicts);
         verdicts.sort_by(|a, b| a.rule.cmp(&b.rule));
-        // Nobody is asked about a refused transfer, so its decision has no quorums, delay or checks.
+        // A denied transfer gets no proposal, so its decision has no quorums, delay or checks.
         let passed = verdicts.iter().all(|verdict| verdict.passed);
         PolicyDecision {
             policy_version: self.version,
@@ -116,7 +125,8 @@ impl Policy {
 }
 
 impl Evaluation<'_> {
-    /// Returns `None` if the rule doesn't apply.
+    /// Evaluates one rule, or returns `None` if it does not apply. Fails closed if the scope
+    /// depends on a value that is unknown.
     fn evaluate_rule(&self, rule: &PolicyRule) -> Option<RuleOutcome> {
         match self.is_in(&rule.scope) {
             Ok(true) => rule.effect.inner().evaluate(self, &rule.scope),
@@ -125,7 +135,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Whether the transfer is in a rule's scope. The error says why its value is unknown, if that depends on it.
+    /// Whether the transfer is in `scope`. If that depends on its value and the value is unknown,
+    /// the error gives the reason.
     fn is_in(&self, scope: &Scope) -> Result<bool, String> {
         let case = self.case;
         let intent = self.case.intent;
@@ -148,12 +159,12 @@ impl Evaluation<'_> {
     }
 }
 
-/// Like [`fits`]. A missing value matches only an empty set.
+/// Like [`fits`], for an optional value. `None` matches only an empty set.
 pub(super) fn fits_some<T: Ord>(set: &BTreeSet<T>, value: Option<&T>) -> bool {
     set.is_empty() || value.is_some_and(|value| set.contains(value))
 }
 
-/// Whether a value matches a set of a rule's scope. An empty set matches everything.
+/// Whether `value` matches one filter of a rule's scope. An empty set matches everything.
 pub(super) fn fits<T: Ord>(set: &BTreeSet<T>, value: &T) -> bool {
     set.is_empty() || set.contains(value)
 }

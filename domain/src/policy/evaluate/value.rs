@@ -1,4 +1,7 @@
-//! The value of a transfer. A price that is too old isn't used.
+//! Converts asset amounts to the policy's currency, for rules that depend on a transfer's value.
+//!
+//! Prices come from the policy's price source, and are in minor units (such as cents) per whole
+//! unit of the asset. A price older than the source's `max_age_s` is never used.
 
 use crate::{
     Amount, Asset, Timestamp,
@@ -7,7 +10,8 @@ use crate::{
 };
 
 impl Policy {
-    /// Returns the transfer's value, at the price of its first evaluation or at the newest one.
+    /// Values a transfer at the price recorded by its first evaluation, or else at the latest
+    /// price. The error explains why there is no value.
     pub(super) fn priced(&self, case: &PolicyInput<'_>) -> Result<Valuation, String> {
         let asset = case.intent.asset;
         let Some(source) = &self.prices else {
@@ -25,7 +29,8 @@ impl Policy {
         Ok(Valuation { currency: source.currency.clone(), minor_units, at, value })
     }
 
-    /// Returns what an amount is worth at the newest price. `None` if there is no price, or if it is too old.
+    /// Values `amount` at the latest price. Returns `None` if the price is missing or stale, the
+    /// token is unknown, or the value overflows.
     pub fn worth(
         &self,
         asset: Asset,
@@ -39,7 +44,7 @@ impl Policy {
         Some(Valuation { currency, minor_units, at, value })
     }
 
-    /// Returns the newest price, if it isn't too old.
+    /// Returns the latest price and its timestamp, unless it is stale at `now`.
     pub(in crate::policy) fn price(
         &self,
         asset: Asset,
@@ -57,8 +62,8 @@ impl Policy {
         Ok((quote.minor_units, quote.at))
     }
 
-    /// Returns the value of `amount` base units in minor units of the currency, rounded up. `None`
-    /// if it exceeds 2^128, and for unknown tokens.
+    /// Returns the value of `amount` base units in minor units, rounded up, at a price of
+    /// `minor_units` per whole unit. Returns `None` on `u128` overflow and for unknown tokens.
     pub(in crate::policy) fn value(
         &self,
         asset: Asset,
@@ -70,12 +75,13 @@ impl Policy {
         let rest = amount.units().checked_rem(unit)?;
         let price = minor_units.units();
         let whole = whole.checked_mul(price)?;
-        // rest < 10^decimals, so this only exceeds 2^128 at prices that no coin has.
+        // rest < 10^decimals, so this overflows only at unrealistic prices.
         let rest = rest.checked_mul(price)?.div_ceil(unit);
         whole.checked_add(rest).map(Amount::new)
     }
 }
 
+/// Fails if a price signed at `priced_at` is older than `max_age_s` at `now`.
 fn check_age(
     asset: Asset,
     priced_at: Timestamp,

@@ -1,5 +1,8 @@
-//! Finds what users should know about a policy before they vote on it: rules without effect,
-//! contradictions, and holes. [`Policy::check`] refuses invalid policies.
+//! Warnings that approvers should see before voting on a policy: ineffective rules, contradictions
+//! and gaps in protection.
+//!
+//! Findings are advisory; [`Policy::check`] is what rejects an invalid policy. A rule's *scope*
+//! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
 use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
 use crate::{Asset, Network};
@@ -9,38 +12,45 @@ use std::collections::BTreeSet;
 #[cfg(test)]
 mod tests;
 
+/// The category of a [`LintFinding`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingKind {
     /// The rule applies to no transfer that could pass.
     CanNeverFire,
-    /// Together with another rule, or with the users in its groups, it lets nothing pass.
+    /// Combined with another rule, or with the current group membership, the rule lets no transfer
+    /// pass.
     Contradicts,
-    /// Something is permitted without a limit, or can't be carried out.
+    /// The policy permits something without a limit, or something that can't be carried out.
     Hole,
-    /// A token can be mistaken for another one, or an amount of it for another amount.
+    /// A token can be mistaken for another token, or an amount of it for a different amount.
     Similar,
 }
 
+/// One warning about a policy.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LintFinding {
-    /// The rule's id, `book-transfers`, `token-` and a symbol, or `network-` and a name.
+    /// What the finding is about: a rule's ID, `book-transfers`, `token-<symbol>` or
+    /// `network-<name>`.
     pub rule: Label,
+    /// The category of the problem.
     pub kind: FindingKind,
+    /// A human-readable explanation.
     pub reason: String,
 }
 
 impl LintFinding {
-    /// About a token that can be mistaken for another one. Always `Some`, because every symbol
-    /// makes a label.
+    /// Creates a [`FindingKind::Similar`] finding about `token`. Always returns `Some`, because
+    /// every symbol forms a valid label.
     pub fn for_token(token: Asset, reason: String) -> Option<Self> {
         let rule = Label::try_from(format!("token-{}", token.symbol().to_lowercase())).ok()?;
         Some(Self { rule, kind: FindingKind::Similar, reason })
     }
 }
 
-/// Returns all findings, in the order of the rules' ids.
+/// Lints `policy` against the current approver `groups`, and returns the findings sorted by rule
+/// ID. [`lint_observers`] covers observers separately.
 pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     let mut findings = BTreeSet::new();
     let mut add = |rule: &PolicyRule, kind, reason: String| {
@@ -75,11 +85,15 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     })
 }
 
-/// Finds networks on which the server is believed, and rules that need every observer. `enrolled` is the number of
-/// observers in the governance configuration, if it is known.
+/// Finds networks whose deposits rest on the server's word alone, and observer rules that skip
+/// small deposits or have no spare observer.
+///
+/// An observer independently attests on-chain facts. `enrolled` is the number of observers in the
+/// governance configuration, if known.
 pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
     let mut findings = Vec::new();
-    // A limit on the value leaves only small deposits to the server. Any other scope leaves whole wallets or assets.
+    // A value threshold leaves only small deposits unobserved, so the network still counts as
+    // observed. Any other narrowing leaves out whole wallets or assets.
     let is_observed = |network: &Network| {
         let whole_network = Scope { networks: [*network].into(), ..Scope::default() };
         policy.observer_rules().any(|(rule, _)| {
@@ -87,7 +101,8 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
             Scope { over, ..rule.scope.clone() }.covers(&whole_network)
         })
     };
-    // Development chains have no usual speed, and neither has a node of ours.
+    // Only public chains have a regular block interval; development chains and our own Lightning
+    // node don't.
     let public_networks =
         policy.confirmations.keys().filter(|network| network.seconds_for(1).is_some());
     for network in public_networks.filter(|network| !is_observed(network)) {
@@ -111,9 +126,10 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
     findings
 }
 
-/// Finds tokens of one network whose symbols look alike: `usdc` and `usdce`, or `dai` and `da1`.
+/// Finds tokens on the same network whose symbols look alike, such as `usdc` and `usdce`, or `dai`
+/// and `da1`.
 fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
-    // Returns the same text for symbols that look the same.
+    // Maps look-alike characters to a common one.
     let normalize = |symbol: &str| symbol.to_lowercase().replace('0', "o").replace(['1', 'i'], "l");
     let mut findings = Vec::new();
     for (asset, token) in &policy.tokens.0 {
@@ -137,7 +153,7 @@ fn permits(policy: &Policy) -> impl Iterator<Item = &PolicyRule> {
     policy.rules.iter().filter(|rule| rule.effect.kind() == EffectKind::Permit)
 }
 
-/// Returns the assets in a scope.
+/// Returns the native assets and admitted tokens that `scope` matches.
 pub(super) fn assets(policy: &Policy, scope: &Scope) -> Vec<Asset> {
     let fits = |asset: &Asset| {
         (scope.assets.is_empty() || scope.assets.contains(asset)) && scope.has_networks_of(*asset)
@@ -146,7 +162,7 @@ pub(super) fn assets(policy: &Policy, scope: &Scope) -> Vec<Asset> {
     Network::ALL.map(Network::native_asset).into_iter().chain(tokens).filter(fits).collect()
 }
 
-/// Whether a value can match both sets of two scopes. An empty set matches everything.
+/// Whether some value matches both scope filters. An empty set matches everything.
 fn meet<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
     a.is_empty() || b.is_empty() || !a.is_disjoint(b)
 }
@@ -164,18 +180,18 @@ pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
         && meet(&a.initiators, &b.initiators)
 }
 
-/// Returns why a rule applies to no transfer that could pass.
+/// Returns the reason why `rule` applies to no transfer that could pass, if that is so.
 fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     let scope = &rule.scope;
     let scope_assets = assets(policy, scope);
     if scope_assets.is_empty() {
         return Some("none of its assets is on one of its networks".to_owned());
     }
-    // Observers also look at deposits, so their rules need neither a destination nor a permit.
+    // Observer rules also apply to deposits, so they need neither a destination nor a permit.
     if rule.observers().is_some() {
         return None;
     }
-    // Neither do book transfers.
+    // Book transfers need neither of them either.
     if rule.effect.kind() == EffectKind::BookVelocity {
         return rule.effect.inner().never_applies(&scope_assets);
     }
@@ -201,12 +217,13 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     duplicate.map(|other| format!("rule {} requires the same of all its transfers", other.id))
 }
 
-/// Finds quorums that the users of the groups can't reach.
+/// Returns the reasons why the members of `groups` can't meet the quorums of `rule`.
 fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<String> {
     let mut reasons = Vec::new();
     let own_requirements = policy.required().filter(|(other, _)| other.id == rule.id);
     for (_, require) in own_requirements {
-        // A user counts once, so other users must give the approvals that other rules ask for.
+        // Each user counts only once, so also include the approvals of every rule that covers this
+        // one's scope.
         let other_approvals = policy.required().filter(|(other, _)| {
             other.effect.kind() == EffectKind::Approvals
                 && other.id != rule.id
@@ -221,7 +238,8 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<St
     reasons
 }
 
-/// Returns why the quorums can't be reached, either never or if one of the approvers makes the request.
+/// Returns the reason why `quorums` can't be met, either at all or when one of their approvers is
+/// the initiator.
 fn unmeetable(quorums: &Quorums) -> Option<String> {
     if quorums.0.is_empty() {
         return None;

@@ -1,5 +1,8 @@
-//! Quorums: how many users of which groups must approve. Rules name groups. When a proposal is
-//! opened, these become lists of users.
+//! Approval quorums: how many users from which groups must approve a proposal.
+//!
+//! Policy rules and the governance configuration state [`Requirement`]s, which refer to groups by
+//! name. When a proposal is opened, [`Quorums::resolve`] replaces each name with the group's
+//! members at that time.
 
 use super::{Label, QuantityError};
 use crate::{ErrorCode, Refusal, UserId};
@@ -13,15 +16,18 @@ use std::{
 #[cfg(test)]
 mod tests;
 
+/// A number of approvals required from a named group, written as `2 of treasury`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
-    /// How many different users of the group must approve. At least 1, and 2 over all groups.
+    /// The number of distinct group members who must approve: at least 1, and at least 2 across all
+    /// groups.
     pub approvals: u8,
+    /// The name of the approver group.
     pub group: Label,
 }
 
-/// Such as `2 of treasury`.
+/// Formats the requirement as in a policy file, such as `2 of treasury`.
 impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.approvals, self.group)
@@ -40,31 +46,34 @@ impl FromStr for Requirement {
     }
 }
 
+/// A [`Requirement`] whose group has been resolved to its members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Quorum {
+    /// The number of distinct members who must approve.
     pub approvals: u8,
-    /// Who can approve.
+    /// The users who are eligible to approve.
     pub group: BTreeSet<UserId>,
 }
 
-/// The approvers of each group.
+/// The members of each approver group, by group name.
 pub type Groups = BTreeMap<Label, BTreeSet<UserId>>;
 
-/// Quorums that must all be reached. Each user counts for one of them only.
+/// Quorums that must all be reached. A user in several groups counts toward only one of them.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Quorums(pub Vec<Quorum>);
 
-/// How many users a group has.
+/// The allowed number of users in a group.
 const GROUP_SIZE: std::ops::RangeInclusive<usize> = 2..=10;
-/// The fewest approvals that all groups together must give.
+/// The minimum number of approvals across all groups.
 const MIN_APPROVALS: usize = 2;
 
 impl Quorums {
-    /// Replaces each group by its present users, in the order of the groups' names. If several
-    /// rules ask a group, the highest number counts. [`Self::check`] refuses a group without
-    /// users.
+    /// Resolves each group to its current members, in order of group name.
+    ///
+    /// If several requirements name the same group, the highest count applies. An unknown group
+    /// resolves to no users, which [`Self::check`] rejects.
     pub fn resolve<'a>(
         requirements: impl IntoIterator<Item = &'a Requirement>,
         groups: &Groups,
@@ -81,8 +90,13 @@ impl Quorums {
         Self(highest_by_group.into_iter().map(part).collect())
     }
 
-    /// Checks that each group has 2 to 10 users, and that different users can reach all quorums
-    /// together.
+    /// Validates the quorums.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::PolicyInvalid`] unless each group has 2 to 10 users and requires at least one
+    /// approval, at least two approvals are required in total, and distinct users can reach all
+    /// quorums at once.
     pub fn check(&self) -> Result<(), Refusal> {
         for part in &self.0 {
             let needed = usize::from(part.approvals);
@@ -107,36 +121,40 @@ impl Quorums {
         Ok(())
     }
 
+    /// Returns the total number of approvals required across all quorums.
     pub fn approvals(&self) -> usize {
         self.0.iter().map(|part| usize::from(part.approvals)).sum()
     }
 
+    /// Returns every user who is eligible for at least one quorum.
     pub fn users(&self) -> BTreeSet<UserId> {
         self.0.iter().flat_map(|part| part.group.iter().copied()).collect()
     }
 
-    /// Whether these users reach every quorum. If there is none, nobody reaches it.
+    /// Returns whether `approvers` reach every quorum, counting each user once. An empty list of
+    /// quorums is never satisfied.
     pub fn satisfied_by(&self, approvers: &BTreeSet<UserId>) -> bool {
         let seats: Vec<&BTreeSet<UserId>> = self
             .0
             .iter()
             .flat_map(|part| std::iter::repeat_n(&part.group, usize::from(part.approvals)))
             .collect();
-        // Kuhn's algorithm: each seat finds a user, moving those who sit to another seat.
+        // Bipartite matching by Kuhn's algorithm, with one seat for each required approval.
         let mut seated: BTreeMap<UserId, usize> = BTreeMap::new();
         let is_filled =
             |seat| fill_seat(seat, &seats, approvers, &mut seated, &mut BTreeSet::new());
         !seats.is_empty() && (0..seats.len()).all(is_filled)
     }
 
-    /// Whether the quorums can be reached without these users, such as the initiator and those who
-    /// rejected.
+    /// Returns whether the quorums can be reached without the `absent` users, such as the initiator
+    /// and those who rejected the proposal.
     pub(crate) fn still_possible_without(&self, absent: &BTreeSet<UserId>) -> bool {
         self.satisfied_by(&self.users().difference(absent).copied().collect())
     }
 }
 
-/// Finds a user for `seat` among the approvers whom this search hasn't asked yet.
+/// Searches for an augmenting path: assigns an approver to `seat`, moving already seated users to
+/// other seats if necessary. `tried` holds the users that this search has visited.
 fn fill_seat(
     seat: usize,
     seats: &[&BTreeSet<UserId>],

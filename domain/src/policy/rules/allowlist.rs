@@ -1,15 +1,18 @@
-//! Lets new destinations on the allowlist cool off before they can be paid. That a destination must be on the allowlist
-//! holds even without such a rule.
+//! The `allowlist` rule: a cooling-off period before a newly allowlisted destination can be paid.
+//!
+//! The allowlist itself is a built-in check that is enforced even without this rule.
 
 use super::prelude::*;
 
+/// Requires that the destination has been on the allowlist for a minimum time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Allowlist {
-    /// How long a new destination must wait, in seconds. Those of the log's first policy needn't wait.
+    /// The cooling-off period in seconds. Destinations in the genesis policy are exempt.
     pub cooling_off_s: u64,
 }
 
+/// [`Allowlist`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct AllowlistText {
@@ -17,7 +20,8 @@ pub(super) struct AllowlistText {
 }
 
 impl RuleKind for Allowlist {
-    /// Refuses new destinations until they have cooled off. The time of the request counts, not the present time.
+    /// Refuses a destination that is still cooling off at the time of the request, regardless of
+    /// the current time.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let case = transfer.case;
         let network = case.intent.network();
@@ -33,7 +37,8 @@ impl RuleKind for Allowlist {
         let label = &listed.label;
         let dates = case.facts.destinations_since.get(&network);
         let Some(since) = dates.and_then(|addresses| addresses.get(&listed.address)) else {
-            // A linter or a dry run evaluates the policy before it is in force, when the destination has no date yet.
+            // The linter and dry runs evaluate a policy before it is in force, when a new
+            // destination has no date yet.
             let reason = format!("{label} would be new on the allowlist");
             return Some(RuleOutcome::new(self.cooling_off_s == 0, reason));
         };
@@ -78,7 +83,7 @@ impl RuleParameters for Allowlist {
 }
 
 impl Policy {
-    /// Returns the longest time that a rule lets a new destination wait.
+    /// Returns the longest cooling-off period of any rule in seconds, or 0 if there is none.
     pub fn cooling_off_s(&self) -> u64 {
         let waits = self.rules.iter().filter_map(|rule| {
             let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = rule.effect else {
@@ -104,7 +109,7 @@ mod tests {
         input.is_refused(&policy([]), "allowlist");
         let refusal = input.ask(&policy([])).allowed().unwrap_err();
         assert_eq!(refusal.code, ErrorCode::DestinationAllowlist);
-        // The same address on another network is another destination.
+        // The same address on another network is a different destination.
         let mut elsewhere = TestTransfer::new();
         elsewhere.intent.asset = ETH;
         elsewhere.intent.network = elsewhere.intent.asset.network();

@@ -1,13 +1,19 @@
-//! Asks groups of users for approvals.
+//! The `approvals` rule: requires approvals from named groups of users, regardless of the amount.
+//!
+//! The functions for lists of [`Requirement`]s are shared with the `tiers` rule and with the book
+//! transfer setting.
 
 use super::prelude::*;
 
-/// With fewer approvals no transfer passes ([`Quorums::check`](crate::policy::Quorums::check)).
+/// The minimum number of approvals for any transfer, as enforced by
+/// [`Quorums::check`](crate::policy::Quorums::check).
 const MIN_APPROVALS: u32 = 2;
 
+/// Requires approvals for every transfer in the rule's scope.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Approvals {
+    /// The approvals required from each group. Must not be empty.
     pub require: Vec<Requirement>,
 }
 
@@ -34,7 +40,7 @@ impl RuleKind for Approvals {
 }
 
 impl RuleParameters for Approvals {
-    /// Such as `2 of treasury`.
+    /// One string per requirement, such as `2 of treasury`.
     type InFile = Vec<String>;
 
     fn read(texts: Vec<String>, _: &Policy) -> Result<Self, QuantityError> {
@@ -54,11 +60,12 @@ pub(super) fn read_requirements(texts: &[String]) -> Result<Vec<Requirement>, Qu
     texts.iter().map(|text| text.parse()).collect()
 }
 
+/// Joins the requirements with "and", or returns `if_empty` if there are none.
 pub(super) fn describe(require: &[Requirement], if_empty: &'static str) -> Phrase {
     Phrase::join(" and ", require).or(if_empty)
 }
 
-/// Checks that each group is named once, and asked for 1 to 10 approvals.
+/// Checks that each group appears once and must give 1 to 10 approvals.
 pub(in crate::policy) fn check_requirements(require: &[Requirement]) -> Result<(), Refusal> {
     let groups: BTreeSet<_> = require.iter().map(|requirement| &requirement.group).collect();
     if groups.len() != require.len() {
@@ -70,14 +77,16 @@ pub(in crate::policy) fn check_requirements(require: &[Requirement]) -> Result<(
     Ok(())
 }
 
-/// Whether the requirements ask for as many approvals as a transfer needs.
+/// Returns whether the requirements add up to the minimum number of approvals for a transfer.
 pub(in crate::policy) fn is_quorum(require: &[Requirement]) -> bool {
     let approvals = require.iter().map(|requirement| u32::from(requirement.approvals));
     approvals.sum::<u32>() >= MIN_APPROVALS
 }
 
-/// Whether each group is asked for at least as many approvals. If the old rule asked for fewer than a
-/// quorum needs, it let nothing pass, so any other requirement could let more pass.
+/// Returns whether `new` requires at least as many approvals from each group as `old`.
+///
+/// If `old` is below the minimum quorum, it let no transfer pass on its own, so any change could
+/// loosen the policy and only an identical list qualifies.
 pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> bool {
     let kept = |old: &Requirement| {
         new.iter().any(|now| now.group == old.group && now.approvals >= old.approvals)
@@ -89,7 +98,7 @@ pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> 
 mod tests {
     use crate::policy::{tests::inputs::*, *};
 
-    /// One officer, or a compromised server, can lower a client's class.
+    /// A single officer or a compromised server can lower a client's class.
     #[test]
     fn approvals_for_a_class_of_clients_allow_nothing() {
         let mut input = TestTransfer::new();
@@ -98,7 +107,7 @@ mod tests {
         let require = vec![ask(1, "board")];
         let more = scoped("x-retail", scope.clone(), Approvals { require });
         input.passes(&policy([more]));
-        // The only rules of `inputs` that ask for approvals, and that limit this payment's fee.
+        // These are the fixture's only rules that require approvals and limit this transfer's fee.
         for (index, refused) in [(1, "approvals"), (2, "max-fee")] {
             let mut only_retail = policy([]);
             only_retail.rules[index].scope = scope.clone();

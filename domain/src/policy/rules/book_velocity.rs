@@ -1,5 +1,8 @@
-//! Limits how much book transfers debit within a rolling window. They are counted apart from withdrawals, because a
-//! day's trades are far larger than a day's withdrawals.
+//! The `book-velocity` rule: limits how much book transfers (off-chain transfers between accounts)
+//! may debit within a rolling window.
+//!
+//! Book transfers are counted separately from withdrawals, because a day's trading volume is far
+//! larger than a day's withdrawals.
 
 use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
@@ -11,16 +14,17 @@ use uuid::Uuid;
 
 /// A velocity limit on the debits of book transfers: an amount or a value, per client, per initiator or in total.
 ///
-/// A book transfer counts from its last approval on, and only while the policy has a rule of this kind.
+/// A book transfer counts from its final approval, and only while the policy has a rule of this
+/// kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BookVelocity(pub Velocity);
 
-/// What a book transfer takes from one account.
+/// The debit of one account by a book transfer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BookDebit {
     pub(crate) client: ClientId,
-    /// For an item, its collection.
+    /// For an NFT, its collection.
     pub(crate) asset: Asset,
     /// In base units.
     pub(crate) amount: Amount,
@@ -28,7 +32,7 @@ pub(crate) struct BookDebit {
 }
 
 impl BookDebit {
-    /// The groups towards whose limits it counts.
+    /// Returns the usage counters that this debit is added to.
     pub(crate) const fn groups(&self) -> [CountedFor; 3] {
         [CountedFor::Client(self.client), CountedFor::Initiator(self.initiator), CountedFor::All]
     }
@@ -87,14 +91,16 @@ impl RuleParameters for BookVelocity {
 }
 
 impl Policy {
-    /// Whether any rule limits book transfers.
+    /// Returns whether any rule limits book transfers.
     pub(crate) fn limits_book_transfers(&self) -> bool {
         self.rules.iter().any(|rule| matches!(rule.effect, RuleEffect::BookVelocity(_)))
     }
 
-    /// Refuses with [`ErrorCode::Policy`] if `debits` would exceed a limit at `now`, or if a limit by value lacks a price.
+    /// Refuses with [`ErrorCode::Policy`] if `debits` would exceed a limit at `now`, or if a limit
+    /// by value has no usable price.
     ///
-    /// As for withdrawals, a rule's assets select what is added up, and its whole scope selects what is limited.
+    /// As with withdrawals, a rule's assets select what is summed, while its whole scope selects
+    /// what is limited.
     pub(crate) fn check_book_velocity(
         &self,
         state: &State,
@@ -106,7 +112,8 @@ impl Policy {
             let is_counted = |asset: Asset| {
                 fits(&scope.assets, &asset) && limit.only_asset().is_none_or(|only| only == asset)
             };
-            // For each group: whether the rule applies to one of its debits, and all of them.
+            // For each counter: whether the rule applies to any of its debits, and the list of all
+            // its debits.
             let mut groups = BTreeMap::<_, (bool, Vec<_>)>::new();
             for debit in debits.iter().filter(|debit| is_counted(debit.asset)) {
                 let applies = fits(&scope.clients, &debit.client)
@@ -121,7 +128,7 @@ impl Policy {
             for (group, (_, amounts)) in
                 groups.into_iter().filter(|(_, (is_limited, _))| *is_limited)
             {
-                // No transfer has this id, so everything is counted.
+                // No transfer has the nil id, so nothing is excluded from the sum.
                 let earlier =
                     state.book_usage.within(&group, now, limit.window_s, TransferId(Uuid::nil()));
                 let earlier = earlier.map(|(asset, tally)| (asset, tally.amount));
@@ -138,7 +145,8 @@ impl Policy {
         Ok(())
     }
 
-    /// Compares the sum of `debits` with a limit. Values are at the current price. The error says why it isn't met.
+    /// Compares the sum of `debits` with a limit, valuing them at the current price if necessary.
+    /// The error is the reason for the refusal.
     fn check_sum(
         &self,
         state: &State,
@@ -149,7 +157,7 @@ impl Policy {
         let (max, asset) = match limit.max {
             VelocityLimit::Amount { asset, units } => (units, Some(asset)),
             VelocityLimit::Value { minor_units } => (minor_units, None),
-            // `check` refuses such a rule.
+            // Unreachable in a valid policy: `check` rejects a limit by count.
             VelocityLimit::Count { .. } => (Amount::ZERO, None),
         };
         let mut sum = Amount::ZERO;
@@ -174,6 +182,7 @@ impl Policy {
     }
 }
 
+/// Returns the part of a refusal that names the client or initiator whose limit was exceeded.
 fn whose(group: &CountedFor) -> String {
     match group {
         CountedFor::Client(client) => format!(", for client {client}"),

@@ -1,5 +1,9 @@
-//! Compliance must clear a transfer before users are asked to approve it, and a deposit before it is
-//! credited. The check `observers` is different: observers must agree with what the server says of a chain.
+//! The `cleared` rule: requires compliance screening before a transfer goes to approvers, and
+//! before a deposit is credited.
+//!
+//! The check `observers` is a special case. Instead of a screening result, it requires attestations
+//! from observers: independent services that verify the server's claims about a chain with their
+//! own nodes.
 
 use super::prelude::*;
 use crate::{
@@ -15,19 +19,22 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// The longest time for which a result of compliance counts: a year.
+/// The longest time that a rule may accept a screening result for: one year.
 pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
-/// How long a result counts if a policy file doesn't say it: a day.
+/// The maximum age of a screening result if the policy file omits `max-age`: one day.
 const DEFAULT_SCREENING_AGE_S: u64 = 86_400;
 
+/// Requires a screening check to clear each transfer and deposit in the rule's scope.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cleared {
+    /// The check that must clear.
     pub check: ScreeningCheck,
-    /// Signers accept no result that is older.
+    /// The maximum age of a result that signers accept, in seconds.
     pub max_age_s: u64,
 }
 
+/// [`Cleared`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct ClearedText {
@@ -38,7 +45,7 @@ pub(super) struct ClearedText {
 
 impl RuleKind for Cleared {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        // A refill pays nobody, so compliance has nobody to check.
+        // A refill goes to another of our wallets, so there is no counterparty to screen.
         if let Some(wallet) = transfer.case.refills {
             return Some(RuleOutcome::pass(refill_reason(wallet)));
         }
@@ -59,7 +66,8 @@ impl RuleKind for Cleared {
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
-        // A compromised server can invent a client, or lower a client's class.
+        // An observer rule must not depend on the client, because a compromised server can invent a
+        // client or lower a client's class.
         let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
         if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
             return check::invalid(
@@ -87,7 +95,7 @@ impl RuleParameters for Cleared {
     }
 
     fn write(&self, _: &Policy) -> ClearedText {
-        // The age doesn't matter to observers.
+        // The maximum age is irrelevant for observers, so the default is omitted.
         let is_left_out = matches!(self.check, ScreeningCheck::Observers(_))
             && self.max_age_s == DEFAULT_SCREENING_AGE_S;
         let max_age = (!is_left_out).then_some(TimeSpan(self.max_age_s));
@@ -105,27 +113,34 @@ impl RuleParameters for Cleared {
 }
 
 impl Cleared {
-    /// Adds what the rule requires. If several rules require the same check, the lowest age counts.
+    /// Adds the rule's check to `checks`. If several rules require the same check, the lowest
+    /// maximum age applies.
     pub(in crate::policy) fn add_to(&self, checks: &mut BTreeMap<ScreeningCheck, u64>) {
         let lowest_age_s = checks.entry(self.check.clone()).or_insert(self.max_age_s);
         *lowest_age_s = (*lowest_age_s).min(self.max_age_s);
     }
 }
 
-/// A deposit, and what the scope of a rule can look at besides.
+/// A deposit, with the context needed to match it against a rule's scope.
 #[derive(Clone, Copy, Debug)]
 pub struct ArrivedDeposit<'a> {
+    /// The deposit as it was seen on chain.
     pub seen: &'a DepositSeen,
     /// The wallet's network.
     pub network: Network,
+    /// The client who owns the receiving account.
     pub client: ClientId,
+    /// The client's compliance class. `None` if the policy defines no classes.
     pub class: Option<&'a Label>,
+    /// The tier of the receiving wallet.
     pub wallet_tier: Tier,
+    /// The latest prices, for scopes with a threshold by value.
     pub prices: &'a Prices,
 }
 
 impl PolicyRule {
-    /// The number of observers that it requires. Such a rule says nothing about the request of a transfer.
+    /// Returns the number of observers required, if this is an observer rule. Such rules are
+    /// skipped when a transfer request is evaluated.
     pub(in crate::policy) const fn observers(&self) -> Option<u8> {
         if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) =
             &self.effect
@@ -138,8 +153,10 @@ impl PolicyRule {
 }
 
 impl Policy {
-    /// Returns what compliance must clear before a deposit is credited, and the highest age of its
-    /// response in seconds. Rules for certain destinations or initiators don't concern deposits.
+    /// Returns the checks that must clear before a deposit is credited, each with the maximum age
+    /// of its result in seconds.
+    ///
+    /// Rules scoped to destinations or initiators never apply to deposits.
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {
@@ -150,18 +167,19 @@ impl Policy {
         checks
     }
 
-    /// The rules that require observers, and how many each requires.
+    /// Returns the observer rules, each with the number of observers that it requires.
     pub(crate) fn observer_rules(&self) -> impl Iterator<Item = (&PolicyRule, u8)> {
         self.rules.iter().filter_map(|rule| Some((rule, rule.observers()?)))
     }
 
-    /// Returns how many observers must see a deposit.
+    /// Returns how many observers must attest a deposit.
     pub(crate) fn observers_of_deposit(&self, arrival: &ArrivedDeposit<'_>) -> u8 {
         self.max_observers(arrival.network, |scope| self.concerns(scope, arrival))
     }
 
-    /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
-    /// asset counts, whatever it says about amounts.
+    /// Returns how many observers must attest facts other than deposits for an asset in a wallet.
+    ///
+    /// Every rule for the wallet and asset applies, regardless of its amount threshold.
     pub fn observers_of_wallet(
         &self,
         wallet: WalletId,
@@ -173,19 +191,20 @@ impl Policy {
     }
 
     fn max_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
-        // Nobody else can see what a node of ours has.
+        // Observers can't see the balance of our own Lightning node.
         let rules = self.observer_rules().filter(|_| !network.has_own_node());
         let counts = rules.filter(|(rule, _)| applies(&rule.scope)).map(|(_, count)| count);
         counts.max().unwrap_or_default()
     }
 
+    /// Returns whether a scope matches a deposit.
     fn concerns(&self, scope: &Scope, arrival: &ArrivedDeposit<'_>) -> bool {
         let ArrivedDeposit { seen, network, client, class, wallet_tier, prices } = arrival;
         let paid = seen.asset.without_item();
         let is_over = match scope.over {
             None => true,
             Some(Threshold::Amount { asset, units }) => asset == paid && seen.amount > units,
-            // The newest price counts, however old it is. Without one the rule applies.
+            // Uses the latest price, however old. Without a price, the rule applies (fail closed).
             Some(Threshold::Value { minor_units }) => {
                 let quote = prices.get(seen.asset);
                 let value =
@@ -218,7 +237,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.passes(&policy);
         assert_eq!(input.ask(&policy).checks, [(ScreeningCheck::TravelRule, 3_600)].into());
-        // No service is asked about a transfer that another rule refuses.
+        // A transfer that another rule refuses isn't screened.
         policy.rules.push(rule("z-never", RuleEffect::Forbid));
         assert_eq!(input.ask(&policy).checks, [].into());
         input.intent.amount = Amount::new(1);
@@ -235,7 +254,7 @@ mod tests {
         assert_eq!(input.ask(&policy).checks, [].into());
     }
 
-    /// Rules for certain destinations or initiators can't be about deposits.
+    /// Rules scoped to destinations or initiators never apply to deposits.
     #[test]
     fn cleared_applies_to_deposits_in_its_scope() {
         let input = TestTransfer::new();
@@ -281,7 +300,7 @@ mod tests {
             (Scope { destinations, ..Scope::default() }, false),
             (above(99), true),
             (above(100), false),
-            // Without a price the value could be above every threshold.
+            // Without a price, the value could exceed any threshold.
             (over(Threshold::Value { minor_units: Amount::new(1_000_000) }), true),
         ] {
             assert_eq!(is_checked(scope.clone()), expected, "{scope:?}");

@@ -1,10 +1,13 @@
-//! Lets a transfer wait after its approval, so that somebody can stop it.
+//! The `delay` rule: a time lock after approval, during which a security officer can still stop the
+//! transfer.
 
 use super::prelude::*;
 
+/// Delays signing after approval. If several rules apply, the longest delay is used.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Delay {
+    /// The length of the time lock, from 1 second to 30 days.
     pub seconds: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Refuses transfers, even if another rule permits them.
+//! The `forbid` rule: refuses every transfer in its scope, even if another rule permits it.
 
 use super::prelude::*;
 

@@ -1,4 +1,6 @@
-//! Limits when transfers may be requested, in UTC.
+//! The `hours` rule: restricts transfer requests to a weekly time window, in UTC.
+//!
+//! Only the time of the request is checked, not the time of approval or signing.
 
 use super::prelude::*;
 use crate::{TextError, Timestamp, text::named_enum};
@@ -7,29 +9,40 @@ use std::fmt;
 const DAY_S: u64 = 86_400;
 const MINUTES_PER_DAY: u16 = 1_440;
 
+/// Requires that a transfer is requested within a daily window on certain days, in UTC.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hours {
+    /// The days on which the window opens.
     pub days: BTreeSet<Day>,
-    /// The first minute of the window, counted from midnight.
+    /// The start of the window (inclusive), in minutes since midnight.
     pub from_minute: u16,
-    /// The first minute after the window. If it isn't later than `from_minute`, the window ends
-    /// on the next day.
+    /// The end of the window (exclusive), in minutes since midnight. If it isn't later than
+    /// `from_minute`, the window ends on the next day.
     pub to_minute: u16,
 }
 
 named_enum! {
+    /// A day of the week.
     pub enum Day {
+        /// The first day of the week, as in ISO 8601.
         Monday = "monday",
+        /// The second day of the week.
         Tuesday = "tuesday",
+        /// The third day of the week.
         Wednesday = "wednesday",
+        /// The fourth day of the week.
         Thursday = "thursday",
+        /// The fifth day of the week.
         Friday = "friday",
+        /// The sixth day of the week.
         Saturday = "saturday",
+        /// The last day of the week.
         Sunday = "sunday",
     }
 }
 
+/// [`Hours`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HoursText {
@@ -72,6 +85,8 @@ impl RuleKind for Hours {
         Ok(())
     }
 
+    /// Reports overlapping scopes whose windows are never open at the same time. Comparing ids
+    /// reports each pair once.
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let excludes = |other: &&PolicyRule| {
             other.id > rule.id
@@ -111,8 +126,8 @@ impl RuleParameters for Hours {
 }
 
 impl Hours {
-    /// Whether the window is open at this minute of the day. A window that ends on the next day belongs to the
-    /// day on which it begins.
+    /// Returns whether the window is open at this minute. A window that spans midnight belongs to
+    /// the day on which it begins.
     fn is_open(&self, day: Day, minute: u16) -> bool {
         let Self { days, from_minute, to_minute } = self;
         if from_minute < to_minute {
@@ -129,6 +144,7 @@ impl Hours {
     }
 }
 
+/// Formats days as a capitalized, comma-separated list.
 fn names<'a>(days: impl IntoIterator<Item = &'a Day>) -> Phrase {
     let capitalized = |day: &Day| {
         let (first, rest) = day.name().split_at(1);
@@ -141,7 +157,7 @@ fn minutes_of_week() -> impl Iterator<Item = (Day, u16)> {
     Day::ALL.into_iter().flat_map(|day| (0..MINUTES_PER_DAY).map(move |minute| (day, minute)))
 }
 
-/// Returns the day of the week and the minute of the day, UTC.
+/// Returns the day of the week and the minute of the day, in UTC.
 fn day_and_minute(at: Timestamp) -> (Day, u16) {
     let seconds = at.micros() / 1_000_000;
     let minute = u16::try_from(seconds % DAY_S / 60).unwrap_or_default();
@@ -152,14 +168,14 @@ fn day_and_minute(at: Timestamp) -> (Day, u16) {
 }
 
 impl Day {
-    /// Returns the day before, which is also the sixth after.
+    /// Returns the previous day, computed as six days later.
     fn before(self) -> Self {
         let mut days = Self::ALL.into_iter().cycle().skip_while(|day| *day != self);
         days.nth(6).unwrap_or(self)
     }
 }
 
-/// A time of day, in minutes since midnight, such as `08:30`.
+/// A time of day in minutes since midnight, written as `08:30`. `24:00` is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 struct MinuteOfDay(u16);

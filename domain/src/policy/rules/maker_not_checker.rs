@@ -1,4 +1,7 @@
-//! The initiator can't approve. This always holds, even if no rule says so.
+//! The `maker-not-checker` rule: the initiator of a transfer can't approve it.
+//!
+//! This is a built-in check that is always enforced. The rule only lets a policy state it
+//! explicitly, so it always passes.
 
 use super::prelude::*;
 

@@ -1,21 +1,29 @@
-//! Limits what a wallet holds, and so what it can pay at once.
+//! The `max-balance` rule: caps a wallet's balance, and therefore the size of a single withdrawal.
+//!
+//! The rule also configures rebalancing between tiers. The server moves the excess to a colder
+//! wallet without approval, and requests a *refill* from that wallet, which needs approval, when
+//! the balance runs low.
 
 use super::prelude::*;
 
-/// How much of an asset a wallet holds, in base units. What is above `max` goes to a colder wallet
-/// without approval.
+/// The balance limits of a wallet for one asset. All amounts are in base units.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MaxBalance {
+    /// The asset that is limited.
     pub asset: Asset,
+    /// The highest balance. Above it, funds move to the colder wallet without approval.
     pub max: Amount,
-    /// What stays when the rest goes to the colder wallet, and up to where that one refills it.
+    /// The target balance: what remains after the excess is moved, and what a refill restores.
     pub keep: Amount,
-    /// Below this, the server asks the colder wallet's quorum for a refill. 0 for never.
+    /// The balance below which the server requests a refill from the colder wallet's quorum. Zero
+    /// disables refills.
     pub low: Amount,
+    /// The wallet that receives the excess and provides refills.
     pub colder: WalletId,
 }
 
+/// [`MaxBalance`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MaxBalanceText {
@@ -30,7 +38,7 @@ impl RuleKind for MaxBalance {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let Self { asset, max, .. } = self;
         let intent = transfer.case.intent;
-        // A rule for all wallets doesn't limit the colder one, which has what the others can't hold.
+        // A rule for all wallets exempts the colder wallet, which holds the others' excess.
         if intent.asset.without_item() != *asset || intent.wallet == self.colder {
             return None;
         }
@@ -78,6 +86,7 @@ impl RuleKind for MaxBalance {
         Some(self.asset)
     }
 
+    /// Warns if no `own-wallets` rule stops the colder wallet from paying external destinations.
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let colder = &self.colder;
         let is_closed = |other: &PolicyRule| {
@@ -117,15 +126,16 @@ impl RuleParameters for MaxBalance {
         }
     }
 
-    /// A new max balance also lets the server send funds to the colder wallet without approval.
+    /// Only lowering `max` qualifies. Adding the rule doesn't, because it lets the server move
+    /// funds to the colder wallet without approval.
     fn tightens(&self, old: Option<&Self>) -> bool {
         old.is_some_and(|old| self.max <= old.max && *self == Self { max: self.max, ..*old })
     }
 }
 
 impl Policy {
-    /// Returns how much of an asset a wallet may hold. If several rules apply, the lowest max balance
-    /// wins.
+    /// Returns the balance limits for an asset in a wallet. If several rules apply, the one with
+    /// the lowest `max` wins.
     pub fn max_balance(
         &self,
         wallet: WalletId,
@@ -140,7 +150,7 @@ impl Policy {
                 scope.is_about_wallets() && scope.fits_wallet(wallet, network, tier, asset);
             applies.then_some(max_balance)
         });
-        // A rule for all wallets covers the colder one too, which can't send funds to itself.
+        // A rule for all wallets also matches the colder wallet, which can't send funds to itself.
         let here = max_balances.filter(|max_balance| {
             max_balance.asset == asset.without_item() && max_balance.colder != wallet
         });

@@ -1,15 +1,20 @@
-//! Limits what a transfer may offer its network. At least one such rule must apply.
+//! The `max-fee` rule: caps the network fee that a transfer may offer.
+//!
+//! A transfer is refused unless at least one such rule applies to it.
 
 use super::prelude::*;
 
+/// Limits the max fee of transfers whose fees are paid in `asset`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MaxFee {
     /// The network's native asset.
     pub asset: Asset,
+    /// The highest max fee that a transfer may request, in base units.
     pub max: Amount,
 }
 
+/// [`MaxFee`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MaxFeeText {

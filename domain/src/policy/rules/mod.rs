@@ -1,5 +1,11 @@
-//! The kinds of rules. Each has a file here, and a row in `docs/operate/policy-rules.md`.
-//! `docs/develop/add-a-policy-rule.md` says how to add one.
+//! The kinds of policy rules, one per file.
+//!
+//! A rule's *effect* is its kind plus any parameters. Each kind implements `RuleKind` for
+//! evaluation and, if it has parameters, `RuleParameters` for policy files. The `rules!` list below
+//! generates the enums that cover all kinds.
+//!
+//! Each kind also has a row in `docs/operate/policy-rules.md`. To add one, follow
+//! `docs/develop/add-a-policy-rule.md`.
 
 mod allowlist;
 mod approvals;
@@ -30,7 +36,7 @@ use crate::{ClientId, ErrorCode, UserId};
 use prelude::*;
 use std::fmt;
 
-/// What most kinds need.
+/// Imports shared by most rule kinds.
 mod prelude {
     pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
@@ -46,63 +52,71 @@ mod prelude {
     pub(super) use std::collections::BTreeSet;
 }
 
-/// An effect of a policy. Signers and auditors compute the same as the server.
+/// The behavior of one kind of rule. It must be deterministic, because signers and auditors
+/// recompute the server's results.
 pub(crate) trait RuleKind {
-    /// Judges a transfer in the rule's scope. `None` if the rule isn't about it, for example because
-    /// it limits another asset. If a fact is missing, it must refuse. The log stores the response, so
-    /// its wording is part of the log's format.
+    /// Evaluates a transfer that is in the rule's scope. Returns `None` if the rule doesn't apply,
+    /// for example because it limits another asset.
+    ///
+    /// If an input such as a price is missing, the rule must fail closed. The log stores the
+    /// outcome, so the wording of its reason is part of the log format.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome>;
 
-    /// Returns what approvers read before they sign the policy.
+    /// Returns the description that approvers read before they sign the policy.
     ///
-    /// It must name a limit's asset in full, because several networks have coins with the same symbol.
+    /// It must name a limit's asset in full, because assets on different networks can share a
+    /// symbol.
     fn text(&self, tokens: &Tokens) -> Phrase;
 
-    /// Checks the parameters when somebody proposes the policy.
+    /// Validates the parameters when the policy is proposed.
     fn check(&self, _policy: &Policy, _scope: &Scope) -> Result<(), Refusal> {
         Ok(())
     }
 
-    /// Returns the approvals that it asks for, tier by tier.
+    /// Returns the approvals that the rule requires, one list per tier.
     fn required(&self) -> Vec<&[Requirement]> {
         Vec::new()
     }
 
-    /// Returns the asset to which it is limited, whatever the rule's scope says.
+    /// Returns the one asset that the parameters restrict the rule to, regardless of its scope.
     fn only_asset(&self) -> Option<Asset> {
         None
     }
 
-    /// Returns why it applies to none of these assets, which are those of the rule's scope.
+    /// Returns an explanation if the rule applies to none of `assets`, the assets in its scope.
     fn never_applies(&self, assets: &[Asset]) -> Option<String> {
         let asset = self.only_asset().filter(|asset| !assets.contains(asset))?;
         Some(format!("it limits {asset}, which isn't in its scope"))
     }
 
-    /// Finds what users should know about such a rule before they vote on it.
+    /// Returns lint findings that approvers should see before they vote on the policy.
     fn lint(&self, _policy: &Policy, _rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         Vec::new()
     }
 }
 
-/// The parameters of an effect.
+/// The parameters of a rule kind: their form in policy files, and how their strictness compares.
 trait RuleParameters: Sized {
-    /// Their form in a policy file, such as `"1h"` in `delay = "1h"`.
+    /// The representation in a policy file, such as `"1h"` in `delay = "1h"`.
     type InFile;
 
-    /// Takes tokens and the currency from the policy, which has no rules yet.
+    /// Parses the parameters. `policy` supplies the tokens and the currency, and has no rules yet.
     fn read(text: Self::InFile, policy: &Policy) -> Result<Self, QuantityError>;
 
-    /// [`Self::read`] returns the same parameters.
+    /// Formats the parameters for a policy file. Must round-trip through [`Self::read`].
     fn write(&self, policy: &Policy) -> Self::InFile;
 
-    /// Whether one officer alone can put them in force, because they allow nothing more than the
-    /// `old` ones, or than a policy without the rule. If in doubt, it must say no.
+    /// Returns whether these parameters allow nothing more than `old` does, or than a policy
+    /// without the rule if `old` is `None`.
+    ///
+    /// A single security officer can enact such a change without a quorum, so return `false` if in
+    /// doubt.
     fn tightens(&self, old: Option<&Self>) -> bool;
 }
 
-/// Makes the types that have a case for each kind: `RuleEffect` and `EffectKind` for the log, and `RuleText` for policy files. A
-/// kind without parameters is a switch there, such as `permit = true`.
+/// Generates the types that cover every rule kind: `RuleEffect` and `EffectKind` for the log, and
+/// `RuleText` for policy files. In a file, a kind without parameters is a boolean switch, such as
+/// `permit = true`.
 macro_rules! rules {
     (
         scope { $($set:ident: $Item:ident,)* }
@@ -112,28 +126,43 @@ macro_rules! rules {
         $(use $switch::$Switch;)*
         $(pub use $field::$Rule;)*
 
-        /// What a rule requires.
+        /// What a rule requires of the transfers in its scope. `docs/operate/policy-rules.md`
+        /// describes each kind.
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
         pub enum RuleEffect {
-            $(#[serde(rename = $switch_id)] $Switch,)*
-            $(#[serde(rename = $id)] $Rule($Rule),)*
+            $(
+            /// A kind of rule that has no parameters.
+            #[serde(rename = $switch_id)] $Switch,
+            )*
+            $(
+            /// A kind of rule that is described by its parameter type.
+            #[serde(rename = $id)] $Rule($Rule),
+            )*
         }
 
+        /// The kind of a [`RuleEffect`], without its parameters.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
         pub enum EffectKind {
-            $(#[serde(rename = $switch_id)] $Switch,)*
-            $(#[serde(rename = $id)] $Rule,)*
+            $(
+            /// The kind of the [`RuleEffect`] variant with the same name.
+            #[serde(rename = $switch_id)] $Switch,
+            )*
+            $(
+            /// The kind of the [`RuleEffect`] variant with the same name.
+            #[serde(rename = $id)] $Rule,
+            )*
         }
 
         impl EffectKind {
+            /// Every kind of rule.
             pub const ALL: &'static [Self] = &[$(Self::$Switch,)* $(Self::$Rule,)*];
 
-            /// The name in policies, decisions and `docs/operate/policy-rules.md`.
+            /// Returns the name used in policies, decisions and `docs/operate/policy-rules.md`.
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$Switch => $switch_id,)* $(Self::$Rule => $id,)* }
             }
 
-            /// Returns the id under which rules of this kind refuse a transfer.
+            /// Returns the error code with which rules of this kind refuse a transfer.
             pub const fn refusal(self) -> ErrorCode {
                 match self {
                     $(Self::$Switch => ErrorCode::$switch_refusal,)*
@@ -142,7 +171,7 @@ macro_rules! rules {
             }
         }
 
-        /// The file of each kind.
+        /// The source code of each kind, so that a test can check that each has tests of its own.
         #[cfg(test)]
         pub(super) const SOURCES: &[(EffectKind, &str)] = &[
             $((EffectKind::$Switch, include_str!(concat!(stringify!($switch), ".rs"))),)*
@@ -150,14 +179,18 @@ macro_rules! rules {
         ];
 
         impl RuleEffect {
+            /// Returns the effect's kind.
             pub const fn kind(&self) -> EffectKind {
                 match self { $(Self::$Switch => EffectKind::$Switch,)* $(Self::$Rule(_) => EffectKind::$Rule,)* }
             }
 
+            /// Returns the implementation of this effect.
             pub(crate) fn inner(&self) -> &dyn RuleKind {
                 match self { $(Self::$Switch => &$Switch,)* $(Self::$Rule(rule) => rule,)* }
             }
 
+            /// Dispatches to `RuleParameters::tightens`. Returns `false` for kinds without
+            /// parameters, and if the kind has changed.
             pub(super) fn tightens(&self, old: Option<&Self>) -> bool {
                 match (self, old) {
                     $((Self::$Rule(new), None) => new.tightens(None),)*
@@ -173,7 +206,7 @@ macro_rules! rules {
             }
         })*
 
-        /// A rule as a policy file has it (`[[rule]]`).
+        /// A rule as written in a policy file (`[[rule]]`).
         #[derive(Default, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields)]
         pub struct RuleText {
@@ -186,7 +219,7 @@ macro_rules! rules {
         }
 
         impl RuleText {
-            /// Returns all effects, although a rule must have exactly one.
+            /// Parses every effect that is set. The caller checks that there is exactly one.
             fn effects(&mut self, policy: &Policy) -> Result<Vec<RuleEffect>, QuantityError> {
                 let mut effects = Vec::new();
                 $(match self.$switch {
@@ -204,7 +237,7 @@ macro_rules! rules {
                 Scope { $($set: self.$set,)* over }
             }
 
-            /// [`Self::read`] returns the same rule.
+            /// Converts a rule to its file form. Round-trips through [`Self::read`].
             pub fn write(rule: &PolicyRule, policy: &Policy) -> Self {
                 let scope = rule.scope.clone();
                 let over = scope.over.map(|over| VelocityLimit::from(over).write(policy));
@@ -231,8 +264,8 @@ rules! {
         destinations: Label,
         initiators: UserId,
     }
-    // The name in the log, the file with its type, and the `ErrorCode` that a refusal names. A policy file
-    // has the effect under the name of its file here.
+    // Each row has the name in the log, the module and type, and the `ErrorCode` of its refusals.
+    // The module name is also the effect's key in policy files.
     without_parameters {
         "permit" = permit::Permit, Policy;
         "forbid" = forbid::Forbid, Policy;
@@ -260,20 +293,29 @@ impl fmt::Display for EffectKind {
     }
 }
 
+/// An error in a `[[rule]]` table of a policy file.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RuleTextError {
+    /// The rule has no `id`.
     #[error("a rule has no `id`: add one, because refusals and approval messages name it")]
     Nameless,
+    /// The rule with this id has no effect, or more than one.
     #[error(
         "rule `{0}` must have exactly one effect, such as `permit = true` or `velocity = {{ … }}`"
     )]
     Effects(Label),
+    /// One of the rule's parameters is invalid.
     #[error("rule `{rule}`: {reason}")]
     Quantity { rule: Label, reason: QuantityError },
 }
 
 impl RuleText {
-    /// Takes only tokens and the currency from the policy.
+    /// Parses the rule. Only the tokens and the currency are taken from `policy`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the id is missing, a parameter is invalid, or there isn't exactly one effect.
     pub fn read(mut self, policy: &Policy) -> Result<PolicyRule, RuleTextError> {
         let Some(id) = self.id.take() else { return Err(RuleTextError::Nameless) };
         let wrong = |reason| RuleTextError::Quantity { rule: id.clone(), reason };

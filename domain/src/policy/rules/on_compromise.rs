@@ -1,20 +1,26 @@
-//! Decides what follows if a participant of a wallet's key can't be trusted any more. No payment is judged by
-//! this.
+//! The `compromise` rule: sets the required response when a signer that holds a share of a wallet's
+//! key is no longer trusted.
+//!
+//! The rule plays no part in evaluating transfers. It is read through [`Policy::on_compromise`].
 
 use super::prelude::*;
 
+/// Sets the response to a compromised key participant for the wallets in the rule's scope.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Compromise {
+    /// The required response.
     pub response: OnCompromise,
 }
 
+/// The response to a compromised participant of a wallet's key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnCompromise {
-    /// The others may make new shares without it. The address stays.
+    /// The remaining participants may refresh their shares without it. Addresses stay the same.
     Refresh,
-    /// Everything goes to another key, because a stolen share may reveal the key.
+    /// The key must be rotated, because a stolen share may help to reveal it. All funds move to a
+    /// new wallet.
     Rotate,
 }
 
@@ -56,8 +62,11 @@ impl RuleParameters for Compromise {
 }
 
 impl Policy {
-    /// Returns what follows if a participant of a wallet's key can't be trusted any more, and the rule
-    /// that says so. If several rules apply, a rotation wins. Without a rule, users can choose.
+    /// Returns the required response to a compromised participant of a wallet's key, with the id of
+    /// the rule that sets it.
+    ///
+    /// If several rules apply, rotation wins. `None` means that no rule applies and users may
+    /// choose.
     pub fn on_compromise(
         &self,
         wallet: WalletId,

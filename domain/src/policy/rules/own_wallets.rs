@@ -1,4 +1,7 @@
-//! Only another wallet of ours may be paid. It needs no place on the allowlist.
+//! The `own-wallets` rule: allows only refills, the transfers that the server requests to top up
+//! another of the institution's wallets.
+//!
+//! The receiving wallet doesn't need an allowlist entry.
 
 use super::prelude::*;
 use crate::policy::evaluate::refill_reason;
@@ -31,7 +34,7 @@ mod tests {
         let closed = policy([rule("x-own", RuleEffect::OwnWallets)]);
         input.is_refused(&closed, "x-own");
         input.refills = Some(WalletId(id(40)));
-        // It needs no place on the allowlist.
+        // The receiving wallet doesn't need an allowlist entry.
         input.intent.destination = address("rltc1qours");
         input.passes(&closed);
     }

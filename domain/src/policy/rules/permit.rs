@@ -1,4 +1,7 @@
-//! Permits transfers. At least one such rule must apply to each.
+//! The `permit` rule. Policies deny by default, so at least one permit must apply to each transfer.
+//!
+//! Most of this file is the lint for *holes*: assets that are permitted without a limit, or that
+//! other settings make impossible to withdraw.
 
 use super::{EffectKind, prelude::*};
 use crate::FundsModel;
@@ -29,10 +32,11 @@ impl RuleKind for Permit {
     }
 }
 
-/// Finds what a permit lets pass without a limit, or what can't be carried out.
+/// Describes what a permit allows without a limit, and what it allows but can't be carried out.
 fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
     let mut reasons = Vec::new();
-    // A rule that spares the highest class of clients closes no hole, because they are paid too.
+    // A rule that exempts the highest client class closes no hole, because those clients can
+    // withdraw too.
     let is_for_all = |other: &PolicyRule| policy.is_for_all_classes(&other.scope);
     let whose = if policy.rules.iter().all(is_for_all) { "" } else { " for all classes" };
     for asset in assets(policy, &rule.scope) {
@@ -47,7 +51,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         let has_max_fee = policy.rules.iter().filter(reaches).any(|other| {
             matches!(&other.effect, RuleEffect::MaxFee(max_fee) if max_fee.asset == asset.network().native_asset())
         });
-        // Several networks can move the same coins, so the settings of each one with a destination count.
+        // An asset can be held on several networks, so check each one that has a destination.
         let pays = |network: &Network| network.holds(asset) && fits(&rule.scope.networks, network);
         let listed = policy.destinations.iter().map(|destination| destination.network).filter(pays);
         let networks: BTreeSet<_> = listed.collect();
@@ -80,7 +84,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         if !has_rule(EffectKind::Velocity) {
             reasons.push(format!("no rule{whose} limits how much {asset} goes out over time"));
         }
-        // One transfer can't pay more than its wallet may pay over time.
+        // A velocity limit for the wallet also bounds each single transfer.
         let is_limited = policy.limits(&rule.scope, Some(asset));
         if !is_limited && !has_rule(EffectKind::Tiers) && !has_rule(EffectKind::MaxBalance) {
             reasons.push(format!("no rule{whose} limits how much {asset} one transfer may pay"));

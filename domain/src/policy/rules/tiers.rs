@@ -1,4 +1,7 @@
-//! Asks for approvals by amount: the higher the amount, the more users. The tier of a wallet is something else.
+//! The `tiers` rule: the required approvals and the time lock depend on the transfer's amount or
+//! value.
+//!
+//! These approval tiers are unrelated to wallet tiers (hot, warm and cold).
 
 use super::{
     approvals::{asks_more, check_requirements, describe, read_requirements},
@@ -6,13 +9,16 @@ use super::{
 };
 use crate::policy::{CENTS, format_amount, parse_amount, places};
 
+/// The maximum number of tiers in one rule.
 pub const MAX_TIERS: usize = 64;
 
+/// Requires approvals and a delay according to the size of a transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tiers {
+    /// The unit in which transfers are compared with the tiers' limits.
     pub measure: Measure,
-    /// From the lowest to the highest. Amounts above the last one are refused.
+    /// The tiers in ascending order. A transfer above the last one is refused.
     pub tiers: Vec<ApprovalTier>,
 }
 
@@ -20,23 +26,25 @@ pub struct Tiers {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Measure {
-    /// Base units. The rule doesn't apply to other assets.
+    /// Base units of this asset. The rule doesn't apply to other assets.
     AssetAmount(Asset),
-    /// Minor units of the currency, such as cents.
+    /// Minor units of the reference currency, such as cents.
     ReferenceValue,
 }
 
+/// One tier of a [`Tiers`] rule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalTier {
-    /// The highest amount of this tier.
+    /// The inclusive upper limit, in the unit of the rule's [`Measure`].
     pub up_to: Amount,
+    /// The approvals that a transfer in this tier requires.
     pub require: Vec<Requirement>,
-    /// How long the transfer waits after its approval.
+    /// The time lock after approval, in seconds.
     pub delay_s: u64,
 }
 
-/// Either `asset` or `by_value` is set.
+/// [`Tiers`] as written in a policy file. Exactly one of `asset` and `by_value` must be set.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct TiersText {
@@ -55,7 +63,7 @@ struct ApprovalTierText {
 }
 
 impl RuleKind for Tiers {
-    /// Applies the lowest tier that has the amount.
+    /// Applies the lowest tier that covers the amount.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let intent = transfer.case.intent;
         let (measured, unit) = match self.measure {
@@ -158,7 +166,8 @@ impl RuleParameters for Tiers {
         TiersText { asset, by_value, tiers: self.tiers.iter().map(tier).collect() }
     }
 
-    /// Compares the tiers only at their limits, because nothing changes between two limits.
+    /// Compares the old and new tiers only at their limits, because requirements are constant
+    /// between two adjacent limits.
     fn tightens(&self, old: Option<&Self>) -> bool {
         let Some(old) = old else { return false };
         let tightens_at = |amount| match (self.tier(amount), old.tier(amount)) {
@@ -174,7 +183,7 @@ impl RuleParameters for Tiers {
 }
 
 impl Tiers {
-    /// Returns the lowest tier that has the amount.
+    /// Returns the lowest tier that covers the amount.
     fn tier(&self, amount: Amount) -> Option<&ApprovalTier> {
         let tiers = self.tiers.iter().filter(|tier| amount <= tier.up_to);
         tiers.min_by_key(|tier| tier.up_to)
@@ -219,7 +228,7 @@ mod tests {
         let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, tiers })]);
         let mut input = TestTransfer::new();
         input.is_refused(&tiered, "x-tiers");
-        // 1.5 LTC at 100.00 are exactly 150.00; a base unit more is a cent more.
+        // 1.5 LTC at 100 minor units is exactly 150. One more base unit rounds up to 151.
         input.quote(LTC, 100, input.at);
         input.intent.amount = Amount::new(150_000_000);
         assert_eq!(input.ask(&tiered).quorums.0[0].approvals, 1);
@@ -241,7 +250,7 @@ mod tests {
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);
         input.priced = input.ask(&tiered).priced;
-        // The price has changed since, but not the question that users voted on.
+        // The price has changed, but the valuation that users voted on still applies.
         input.quote(LTC, 1_000, input.at.plus_seconds(1));
         input.passes(&tiered);
         input.priced = None;

@@ -1,6 +1,8 @@
-//! Limits transfers within a rolling window. They count from their request on, because many requests of the same moment
-//! would otherwise all fit into one limit. They are added up by the hour, and the hour in which a window begins counts
-//! as a whole, so a limit never counts too little.
+//! The `velocity` rule: limits the amount, value or number of transfers within a rolling window.
+//!
+//! A transfer counts from the time of its request; otherwise many concurrent requests would each
+//! fit under the same limit. [`Usage`] sums transfers in hourly buckets, and the bucket in which a
+//! window begins counts in full, so a limit may overcount but never undercounts.
 
 use super::prelude::*;
 use crate::{
@@ -13,43 +15,55 @@ use crate::{
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The largest window: 31 days. A larger one also needs a larger `usage::KEEP_S`, or sums would be
-/// forgotten too early.
+/// The longest window: 31 days. Raising it requires raising `usage::KEEP_S`, or sums would be
+/// pruned too early.
 pub const MAX_WINDOW_S: u64 = 31 * 86_400;
-/// The shortest window: an hour, because transfers are added up by the hour.
+/// The shortest window: one hour, the size of a usage bucket.
 const MIN_WINDOW_S: u64 = 3_600;
 
+/// Limits transfers within a rolling window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Velocity {
+    /// The length of the window in seconds, from one hour to [`MAX_WINDOW_S`].
     pub window_s: u64,
-    /// Whose transfers are added up.
+    /// How transfers are grouped for summing.
     pub per: LimitPer,
-    /// The limit for all of them, including this transfer.
+    /// The limit for each group, including the transfer being evaluated.
     pub max: VelocityLimit,
 }
 
+/// How a velocity limit groups transfers. Each group has its own sum.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LimitPer {
+    /// One sum per source wallet.
     Wallet,
+    /// One sum per client.
     Client,
+    /// One sum per destination address and network.
     Destination,
+    /// One sum per requesting user.
     Initiator,
+    /// One sum for the whole institution.
     All,
 }
 
+/// The quantity that a velocity rule limits, and its maximum.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum VelocityLimit {
-    /// Base units. The rule doesn't apply to other assets.
+    /// An amount in base units. The rule doesn't apply to other assets.
     Amount { asset: Asset, units: Amount },
-    /// Minor units of the currency, such as cents, over all assets of the rule's scope.
+    /// A value in minor units of the reference currency, such as cents, across all assets in the
+    /// rule's scope.
     Value { minor_units: Amount },
-    /// A number of transfers, over all assets of the rule's scope.
+    /// A number of transfers, across all assets in the rule's scope.
     Count { transfers: u32 },
 }
 
+/// [`Velocity`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct VelocityText {
@@ -59,9 +73,9 @@ pub(super) struct VelocityText {
 }
 
 impl RuleKind for Velocity {
-    /// The scope's assets and networks select the earlier transfers that are added up. All its sets
-    /// together select the transfers that are limited. So a limit never counts less than a reader
-    /// would think.
+    /// Only the scope's assets and networks select the earlier transfers that are summed, while the
+    /// whole scope selects the transfers that are limited. A limit therefore never counts less than
+    /// the policy's reader would expect.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome> {
         let Self { window_s, per, max } = *self;
         let case = transfer.case;
@@ -77,8 +91,8 @@ impl RuleKind for Velocity {
         };
         let usage = case.facts.usage;
         let request_number = usage.number(intent.transfer);
-        // If signers don't trust a request's date, they count it from when it existed for certain. Otherwise a false date
-        // could move it out of the window.
+        // If a signer doesn't trust a request's timestamp, it counts the request from the time it
+        // first knew of it. Otherwise backdating could move a request out of the window.
         let counted_late = case
             .facts
             .late
@@ -183,6 +197,7 @@ impl RuleParameters for Velocity {
 }
 
 impl VelocityLimit {
+    /// Describes the limit for an approval message.
     pub(crate) fn text(self, tokens: &Tokens) -> Phrase {
         match self {
             Self::Amount { asset, units } => {
@@ -194,8 +209,8 @@ impl VelocityLimit {
     }
 }
 
-/// Adds up values at the price of each request. Transfers without a price then are valued at
-/// the present price.
+/// Sums the value of earlier transfers, each at the price of its request. Transfers that had no
+/// price then are valued at the current price, and it is an error if there is none.
 fn worth(
     transfer: &Evaluation<'_>,
     sums: impl Iterator<Item = (Asset, Tally)>,
@@ -214,8 +229,10 @@ fn worth(
     Ok(worth)
 }
 
-/// Adds up what counts towards a limit. A sum that saturates exceeds every limit, because `check` refuses one as high.
-/// A limit of values counts only transfers that had a price.
+/// Sums the usage that counts toward a limit. For a limit by value, only transfers that had a price
+/// are included.
+///
+/// A saturated sum exceeds every limit, because `check` rejects a limit of `u128::MAX`.
 fn total(sums: impl Iterator<Item = (Asset, Tally)>, max: VelocityLimit) -> Amount {
     let counted = |(counted_asset, tally): (Asset, Tally)| match max {
         VelocityLimit::Amount { asset, .. } if asset != counted_asset => Amount::ZERO,
@@ -227,12 +244,12 @@ fn total(sums: impl Iterator<Item = (Asset, Tally)>, max: VelocityLimit) -> Amou
 }
 
 impl Scope {
-    /// Whether transfers of the asset count towards a limit with this scope.
+    /// Returns whether transfers of the asset count toward a limit with this scope.
     fn counts(&self, asset: Asset) -> bool {
         fits(&self.assets, &asset) && self.has_networks_of(asset)
     }
 
-    /// Whether a limit of the policy with this scope applies to some of these transfers.
+    /// Returns whether a limit with this scope applies to some of the transfers in `group`.
     fn concerns(
         &self,
         group: &CountedFor,
@@ -261,27 +278,32 @@ impl Scope {
     }
 }
 
-/// How much of a limit is used by transfers that are counted together.
+/// The usage of one velocity limit by one group of transfers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LimitUsed {
+    /// The id of the velocity rule.
     pub rule: Label,
+    /// The rule's window, in seconds.
     pub window_s: u64,
+    /// The rule's limit.
     pub max: VelocityLimit,
+    /// The wallet, client or other group whose transfers were summed.
     pub counted_for: CountedFor,
-    /// In the unit of `max`.
+    /// The usage within the window, in the unit of `max`.
     pub used: Amount,
-    /// Whether `used` lacks transfers whose value isn't known.
+    /// Whether `used` omits transfers whose value is unknown.
     pub is_incomplete: bool,
 }
 
 impl Policy {
-    /// Whether rules limit how much each wallet pays over time within a scope. With `only`, other assets needn't be
-    /// limited.
+    /// Returns whether velocity rules bound each wallet's outflow of every asset in `scope`. If
+    /// `only` is set, just that asset is checked.
     pub(crate) fn limits(&self, scope: &Scope, only: Option<Asset>) -> bool {
         let is_limited = |asset: Asset| {
             let asset_scope = Scope { assets: [asset].into(), ..scope.clone() };
             self.rules.iter().any(|PolicyRule { scope, effect, .. }| {
-                // Limits for each payee, client or initiator, or of a number, allow any sum.
+                // A limit per destination, client or initiator, or a limit by count, doesn't bound
+                // the total.
                 let RuleEffect::Velocity(velocity) = effect else { return false };
                 matches!(velocity.per, LimitPer::Wallet | LimitPer::All)
                     && !matches!(velocity.max, VelocityLimit::Count { .. })
@@ -293,7 +315,8 @@ impl Policy {
         assets.filter(|asset| only.is_none_or(|only| only == *asset)).all(is_limited)
     }
 
-    /// What counts at `at` towards each limit over time, for each of these groups of transfers.
+    /// Returns the usage of each velocity limit at time `at`, for each of `groups` that the limit
+    /// applies to.
     pub fn limits_used(
         &self,
         usage: &Usage,
@@ -309,7 +332,7 @@ impl Policy {
                 group.per() == per && scope.concerns(group, self, wallets, clients)
             };
             for group in groups.iter().filter(is_limited) {
-                // No transfer has this id, so all are counted.
+                // No transfer has the nil id, so nothing is excluded from the sum.
                 let sums = usage.within(group, at, window_s, TransferId(Uuid::nil()));
                 let sums: Vec<_> = sums.filter(|(asset, _)| scope.counts(*asset)).collect();
                 let is_unpriced = sums.iter().any(|(_, tally)| !tally.unpriced.is_zero());
@@ -335,7 +358,7 @@ mod tests {
         usage::{CountedFor, CountedRequest},
     };
 
-    /// The limit is `rules[4]`, after the four rules that every policy of `inputs` has.
+    /// The limit is `rules[4]`, after the four rules in every fixture policy.
     fn velocity(window_s: u64, per: LimitPer, max: VelocityLimit) -> Policy {
         policy([rule("x-velocity", Velocity { window_s, per, max })])
     }
@@ -426,11 +449,11 @@ mod tests {
         input.quote(LTC, 90, input.at);
         input.passes(&velocity(DAY, LimitPer::All, max(590)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(589)), "x-velocity");
-        // Without a price then, the present price counts.
+        // A request that had no price is valued at the current price.
         input.before(21, at(0), 50_000_000, None);
         input.passes(&velocity(DAY, LimitPer::All, max(635)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
-        // There is no price of the other asset even now.
+        // The other asset has no current price either.
         input
             .usage
             .count(CountedRequest { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });

@@ -1,5 +1,8 @@
-//! Decides whether a policy is stricter than the one in force, so that one officer may put it in
-//! force at once. If in doubt, it counts as looser.
+//! Decides whether a new policy only *tightens* the one in force, meaning that it allows nothing
+//! new.
+//!
+//! A single security officer can enact a tightening immediately, without a quorum or a delay. The
+//! comparison is therefore conservative: any change that isn't provably stricter counts as looser.
 
 use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
@@ -12,16 +15,22 @@ use std::collections::BTreeSet;
 #[expect(clippy::arithmetic_side_effects, reason = "tests: their numbers are small")]
 mod tests;
 
+/// Returns the refusal for a change that may loosen the policy.
 pub(super) fn looser<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::PolicyInvalid.refuse(reason)
 }
 
 impl Policy {
-    /// Checks that this policy allows nothing that `old` refuses, and asks for no fewer approvals
-    /// and no shorter wait. The refusal names the first part that may be looser.
+    /// Checks that this policy allows nothing that `old` refuses, and requires no fewer approvals
+    /// and no shorter delay.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::PolicyInvalid`], naming the first part that may be looser.
     pub fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         self.settings_tighten(old)?;
-        // A destination that is removed also leaves the scopes that selected it.
+        // Removing a destination also removes its label from scopes, so compare the rules without
+        // such labels.
         let rules = self.without_unlisted_labels(&self.rules);
         let old_rules = self.without_unlisted_labels(&old.rules);
         for old_rule in &old_rules {
@@ -53,8 +62,8 @@ impl Policy {
         self.networks_tighten(old)?;
         let is_looser = |(asset, now): &(&Asset, &Token)| {
             let was = old.tokens.0.get(*asset);
-            // What a sweep leaves behind can be paid out of a wallet that was rotated, so one officer can't change how
-            // much that is.
+            // What a rotation leaves behind can still be withdrawn from the rotated wallet, so a
+            // single officer must not change `min_sweep`.
             was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
@@ -84,7 +93,7 @@ impl Policy {
         self.sources_tighten(old)
     }
 
-    /// Compares when transactions count as confirmed and as finalized, and what a cancellation may cost.
+    /// Compares the confirmation and finality depths, and the cancellation fees.
     fn networks_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_as_many_blocks = self.confirmations.len() == old.confirmations.len()
             && old.confirmations.iter().all(|(network, blocks)| {
@@ -107,7 +116,7 @@ impl Policy {
         Ok(())
     }
 
-    /// Compares what is accepted from the compliance server and the price source.
+    /// Compares the trust placed in the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_screening = |rule: &PolicyRule| {
             rule.effect.kind() == EffectKind::Cleared && rule.observers().is_none()
@@ -133,8 +142,10 @@ impl Policy {
         }
     }
 
-    /// Refuses new destinations, and some removals: a removed destination can still be paid if the allowlist has
-    /// everybody, or if it is an address of ours, but rules that name it would no longer apply.
+    /// Refuses new destinations, and removals that could loosen the policy.
+    ///
+    /// A removed destination can still be paid if the allowlist has an `any` entry, or if it is one
+    /// of our own addresses, but the rules that name it would no longer apply.
     fn allowlist_tightens(&self, old: &Self) -> Result<(), Refusal> {
         let before: BTreeSet<&Destination> = old.destinations.iter().collect();
         let after: BTreeSet<&Destination> = self.destinations.iter().collect();
@@ -166,8 +177,8 @@ impl Policy {
         if self.gas_station.iter().any(costs_more) {
             return looser("the gas station has another account, or may spend more");
         }
-        // While the policy names a node, the institution's account must cover it. Without the node, that account could
-        // pay more.
+        // While the policy names a Lightning node, the institution's account must cover that node's
+        // funds. Removing the node would free the account to spend more.
         let is_other_node = |network: &Network| {
             let node = |policy: &Self| {
                 policy.gas_station.get(network).and_then(|gas_station| gas_station.node.clone())
@@ -186,10 +197,11 @@ impl Policy {
         Ok(())
     }
 
-    /// Whether a new rule can only refuse more, or ask for more, beside the rules of this policy.
+    /// Returns whether adding `new` to this policy's rules can only refuse or require more.
     fn is_tightened_by(&self, new: &PolicyRule) -> bool {
-        // Transfers were refused if nobody was asked about them, or if nothing limited their fee. The first rule that
-        // does this could let them pass.
+        // A transfer is refused if no rule requires approvals for it or limits its fee, so the
+        // first such rule could let it pass. Adding one is safe only where an existing rule already
+        // does the same.
         let is_like = |old: &PolicyRule| match (&old.effect, &new.effect) {
             (RuleEffect::MaxFee(old), RuleEffect::MaxFee(new)) => old.asset == new.asset,
             (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
@@ -203,7 +215,7 @@ impl Policy {
     }
 }
 
-/// Whether the old rule asks for a whole quorum, or refuses, wherever the new one asks for any approval.
+/// Returns whether `old` requires a full quorum, or refuses, wherever `new` requires any approval.
 fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
     let tiers = old.required();
     let is_for_all = old.only_asset().is_none() || old.only_asset() == new.only_asset();
@@ -211,9 +223,9 @@ fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
     asks_both && is_for_all && tiers.into_iter().all(is_quorum)
 }
 
-/// Whether the rule never refuses, so that nothing more passes without it.
+/// Returns whether the rule can never refuse a transfer, so that removing it allows nothing new.
 fn never_refuses(rule: &PolicyRule) -> bool {
     let passes_all = matches!(rule.effect, RuleEffect::Permit | RuleEffect::MakerNotChecker);
-    // A rule about transfers above a value refuses if the value is unknown.
+    // A rule with a threshold by value refuses if the value is unknown.
     passes_all && rule.scope.over.is_none()
 }

@@ -1,4 +1,8 @@
-//! The events of proposals.
+//! The events of the [`Proposal`](super::Proposal) aggregate, from opening through voting to
+//! closing.
+//!
+//! A proposal's *subject* is the action that it would authorize. The *approval message* is the text
+//! describing that subject, which approvers sign.
 
 use super::Subject;
 use crate::{
@@ -9,88 +13,98 @@ use std::collections::BTreeSet;
 events! {
     ProposalEvent:
 
+    /// A user submitted a proposal for approval.
     pub struct Opened = "proposal.opened" {
+        /// The action to approve.
         pub subject: Subject,
-        /// The user who asks. They can't vote on the proposal.
+        /// The user who submitted the proposal. They can't vote on it.
         pub initiator: UserId,
         /// The version of the policy that was in force when the proposal was opened.
         pub policy_version: u32,
-        /// The number of the last change of a label before the proposal was opened. The statement shows the labels as they
-        /// were after it, so that its text doesn't change.
+        /// The sequence number of the last label change before the proposal was opened. The
+        /// approval message shows labels as of that change, so that later renames don't alter the
+        /// signed text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub last_label: Option<u64>,
-        /// All must be reached, by different users.
+        /// The quorums that must all be reached, by distinct users.
         pub quorums: Quorums,
-        /// How long the subject waits after its approval.
+        /// The time lock between approval and execution, in seconds.
         pub delay_s: u64,
-        /// No vote counts from then on.
+        /// The time from which votes are rejected.
         pub expires_at: Timestamp,
     }
 
-    /// Signed by the approver.
+    /// An approver cast a signed vote in favor.
     pub struct Approved = "proposal.approved" {
+        /// The user who voted.
         pub approver: UserId,
-        /// One of the approver's keys.
+        /// The approval key that signed the vote.
         pub key: Bytes,
-        /// What proves that the key signed the approval message. `None` if that was about several proposals: then only
-        /// the entry's command has it.
+        /// The proof that the key signed the approval message. `None` for a bulk approval, whose
+        /// evidence is stored only in the entry's command; see [`Approved::evidence_in`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub evidence: Option<VoteEvidence>,
-        /// Whether the approver is an auto-approver.
+        /// Whether the approver is an auto-approver rather than a human.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub auto_approver: bool,
     }
 
-    /// Signed by the approver.
+    /// An approver cast a signed vote against. The proposal stays open unless [`Rejected`] follows.
     pub struct RejectionRecorded = "proposal.rejection-recorded" {
+        /// The user who voted.
         pub approver: UserId,
-        /// One of the approver's keys.
+        /// The approval key that signed the vote.
         pub key: Bytes,
-        /// What proves that the key signed the approval message.
+        /// The proof that the key signed the approval message.
         pub evidence: VoteEvidence,
-        /// Whether the approver is an auto-approver.
+        /// Whether the approver is an auto-approver rather than a human.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub auto_approver: bool,
     }
 
+    /// The approvals reached every required quorum.
     pub struct QuorumReached = "proposal.quorum-reached" {
+        /// The users whose approvals counted.
         pub approvers: BTreeSet<UserId>,
     }
 
-    /// An officer stopped something that a quorum had approved.
+    /// A security officer vetoed an approved proposal.
     pub struct Vetoed = "proposal.vetoed" {
-        /// The officer who stopped it.
+        /// The officer who vetoed it.
         pub user: UserId,
     }
 
-    /// So many users rejected it that the quorum can't be reached any more.
+    /// So many approvers rejected the proposal that its quorum can no longer be reached.
     pub struct Rejected = "proposal.rejected" {}
 
+    /// The proposal wasn't approved in time, or wasn't carried out before its approval lapsed.
     pub struct Expired = "proposal.expired" {}
 
-    /// Its initiator withdrew it.
+    /// The initiator withdrew the proposal.
     pub struct Canceled = "proposal.canceled" {}
 
-    /// What was approved has happened, so its approvals are used up.
+    /// The approved action was carried out, which consumes the approvals.
     pub struct Fulfilled = "proposal.fulfilled" {}
 
-    /// What was approved failed, or too few users can still approve it. Its approvals can
-    /// never be used again.
+    /// The proposed action failed, or too few eligible approvers remain. The approvals can never be
+    /// used again.
     pub struct Voided = "proposal.voided" {
+        /// A human-readable explanation.
         pub reason: String,
     }
 }
 
 impl Opened {
-    /// Returns until when the subject can happen if it is approved. One that must wait after its approval can happen
-    /// that much later.
+    /// Returns the deadline for carrying out the subject once it is approved: the expiry, extended
+    /// by the time lock.
     pub fn approval_ends_at(&self) -> Timestamp {
         self.expires_at.plus_seconds(self.delay_s)
     }
 }
 
 impl Approved {
-    /// Returns what proves this approval. `command` is that of the event's entry.
+    /// Returns the evidence for this approval, which a bulk approval stores in its command.
+    /// `command` must come from the same log entry as the event.
     pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a VoteEvidence> {
         if let Command::BulkApprove { evidence, .. } = command {
             return Some(evidence);

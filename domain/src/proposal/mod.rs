@@ -1,6 +1,11 @@
-//! Proposals: questions that a quorum votes on. Once it has approved one, the approvals count until what they allow has
-//! happened, has failed or was stopped, or until they expire. Then the proposal is closed for good, so no approval can
-//! be used twice.
+//! The proposal aggregate: an action that a quorum of approvers votes on.
+//!
+//! A proposal is open until it reaches its quorum. Its approvals then remain valid until the action
+//! is carried out, fails or is vetoed, or until they expire. After that the proposal is closed
+//! permanently, so an approval can never be replayed.
+//!
+//! This module implements voting and the lifecycle. The actions themselves are the variants of
+//! [`Subject`], implemented in `kinds/`.
 
 mod event;
 mod kinds;
@@ -20,86 +25,115 @@ use std::collections::{BTreeMap, BTreeSet};
 #[cfg(test)]
 mod tests;
 
+/// The lifecycle state of one proposal.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Proposal {
+    /// No proposal has this id, or it was closed and has since been pruned.
     #[default]
     Unknown,
+    /// Collecting votes.
     Open(Box<Votes>),
+    /// Approved, but not yet carried out.
     QuorumReached(Box<Votes>),
-    /// Nothing can happen to it any more.
+    /// Closed permanently.
     Closed(ClosedProposal),
 }
 
+/// The reason why a proposal was closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ClosedProposal {
+    /// Too many approvers rejected it.
     Rejected,
+    /// It wasn't approved or carried out in time.
     Expired,
+    /// Its initiator withdrew it.
     Canceled,
+    /// Its action was carried out.
     Fulfilled,
-    /// Its approvals are void, because what they allowed has failed, or too few users can still approve it.
+    /// Its action failed, or too few eligible approvers remained.
     Voided,
+    /// A security officer vetoed it after it was approved.
     Vetoed,
 }
 
 /// A proposal and its votes so far.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Votes {
+    /// The event that opened the proposal, with its subject and quorums.
     pub opened: Opened,
-    /// The time of the entry that reached the quorum.
+    /// The time of the entry that reached the quorum. `None` while the proposal is open.
     pub approved_at: Option<Timestamp>,
+    /// The approvals, by approver. They may include lapsed votes; see [`Approvers::lapsed`].
     pub approvals: BTreeMap<UserId, Approved>,
+    /// The rejections, by approver. A user is never in both maps.
     pub rejections: BTreeMap<UserId, RejectionRecorded>,
 }
 
-/// Whose votes on a proposal count, by the governance configuration and the policy in force.
+/// Which votes on a proposal count under the governance configuration and policy now in force,
+/// which may have changed since it was opened.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Approvers {
-    /// Those who were asked, are still approvers and have a key.
+    /// The members of the proposal's quorums who are still approvers and have an approval key.
     pub able: BTreeSet<UserId>,
-    /// Those whose votes don't count any more, because they lost their role or the key that they
-    /// signed with. They can vote again.
+    /// Users whose votes no longer count, because they lost their role or the key that they signed
+    /// with. They may vote again.
     pub lapsed: BTreeSet<UserId>,
-    /// For a transfer or a book transfer, the quorums that the policy in force requires. Signers require these besides the
-    /// proposal's own quorums.
+    /// For a transfer or book transfer, the quorums that the current policy requires. Signers
+    /// enforce these in addition to the proposal's own quorums.
     pub required: Option<Quorums>,
 }
 
+/// A command to the [`Proposal`] aggregate.
 #[expect(clippy::large_enum_variant, reason = "each is taken apart at once")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Opens a new proposal.
     Open {
+        /// The event to record.
         opened: Opened,
+        /// The current time.
         now: Timestamp,
-        /// The longest time until it expires.
+        /// The longest allowed time until the proposal expires, in seconds.
         lifetime_s: u64,
     },
-    /// [`VerifiedVote`] proves that the signature was checked.
+    /// Records a vote, and approves or rejects the proposal if the vote is decisive.
     Vote {
+        /// The vote. Its type proves that the signature was verified.
         vote: VerifiedVote,
+        /// Which votes currently count.
         approvers: Approvers,
+        /// The current time.
         now: Timestamp,
     },
+    /// Withdraws an open proposal.
     Cancel {
+        /// The caller, who must be the initiator.
         user: UserId,
     },
-    /// Closes the proposal if it has expired, or if too few users can still approve it.
+    /// Closes the proposal if it has expired, or if too few eligible approvers remain.
     Expire {
-        /// Whether too few users can still approve it. The caller has computed that from the governance configuration.
+        /// Whether too few eligible approvers remain. The caller computes this from the governance
+        /// configuration.
         is_void: bool,
+        /// The current time.
         now: Timestamp,
     },
+    /// Vetoes an approved proposal.
     Veto {
+        /// The security officer who vetoes it.
         user: UserId,
     },
+    /// Closes an approved proposal because its action was carried out.
     Fulfill,
-    /// Voids the approvals of something that failed.
+    /// Closes the proposal and voids its approvals, because its action failed.
     Void {
+        /// A human-readable explanation.
         reason: String,
     },
 }
 
 impl Proposal {
-    /// Returns the question and its votes, while the proposal is open or approved.
+    /// Returns the proposal and its votes while it is open or approved.
     pub fn votes(&self) -> Option<&Votes> {
         match self {
             Self::Open(votes) | Self::QuorumReached(votes) => Some(votes),
@@ -107,6 +141,7 @@ impl Proposal {
         }
     }
 
+    /// Returns the name of the current state, such as `open` or `approved`.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -121,11 +156,12 @@ impl Proposal {
         }
     }
 
-    /// Returns the votes on a proposal that is open or approved, and refuses any other.
+    /// Like [`Self::votes`], but refuses if the proposal is unknown or closed.
     pub(crate) fn votes_unless_closed(&self) -> Result<&Votes, Refusal> {
         self.votes().map_or_else(|| self.not_open(), Ok)
     }
 
+    /// Returns the refusal for a command that the current state doesn't allow.
     pub(crate) fn not_open<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             let reason = "there is no such proposal, or it was closed more than a week ago";
@@ -136,22 +172,25 @@ impl Proposal {
 }
 
 impl ProposalEvent {
-    /// Whether it opens a proposal. Statements are bound to the entry with this event.
+    /// Returns whether the event opens a proposal. Approval messages are bound to the log entry
+    /// that contains this event.
     pub const fn opens(&self) -> bool {
         matches!(self, Self::Opened(_))
     }
 }
 
 impl Votes {
+    /// Creates the state of a newly opened proposal, without any votes.
     pub const fn none(opened: Opened) -> Self {
         Self { opened, approved_at: None, approvals: BTreeMap::new(), rejections: BTreeMap::new() }
     }
 
-    /// Whether enough users have approved whose approval still counts.
+    /// Returns whether the approvals that still count reach every quorum.
     pub(crate) fn is_approved(&self, approvers: &Approvers) -> bool {
         self.is_met_by(&self.approved_by(approvers), approvers)
     }
 
+    /// Returns whether enough eligible approvers remain to reach every quorum.
     pub(crate) fn can_be_approved(&self, approvers: &Approvers) -> bool {
         self.can_be_approved_without(&BTreeSet::new(), approvers)
     }
@@ -166,20 +205,22 @@ impl Votes {
         self.is_met_by(&possible, approvers)
     }
 
+    /// Returns the users whose approvals haven't lapsed.
     fn approved_by(&self, approvers: &Approvers) -> BTreeSet<UserId> {
         let counts = |user: &UserId| !approvers.lapsed.contains(user);
         self.approvals.keys().copied().filter(counts).collect()
     }
 
-    /// Whether these users reach the proposal's quorums, and those that the policy requires now.
+    /// Returns whether `users` reach both the proposal's quorums and those that the current policy
+    /// requires.
     fn is_met_by(&self, users: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let required = approvers.required.as_ref();
         self.opened.quorums.satisfied_by(users)
             && required.is_none_or(|quorums| quorums.satisfied_by(users))
     }
 
-    /// Refuses users whose vote wouldn't count. `has_lapsed`: the last vote of `approver`
-    /// doesn't count any more.
+    /// Refuses a vote that wouldn't count. `has_lapsed` means that the approver's previous vote no
+    /// longer counts, which allows another.
     pub(crate) fn check_approver(
         &self,
         approver: UserId,
@@ -236,7 +277,7 @@ impl Votes {
     }
 }
 
-/// Checks that a proposal expires in the future, and within its longest lifetime.
+/// Checks that `expires_at` is in the future, and at most `lifetime_s` seconds from `now`.
 pub(crate) fn check_expiry(
     expires_at: Timestamp,
     now: Timestamp,
@@ -289,7 +330,8 @@ impl Aggregate for Proposal {
                 let reason = format!("it is open until {}", votes.opened.expires_at);
                 ErrorCode::ProposalExpiry.refuse(reason)
             }
-            // Approved proposals expire too, later than `expires_at` by their delay. Signers refuse them from then on.
+            // An approved proposal expires too, at `expires_at` plus its time lock. Signers refuse
+            // it from then on.
             (Self::QuorumReached(votes), Command::Expire { now, .. })
                 if now < votes.opened.approval_ends_at() =>
             {

@@ -1,4 +1,5 @@
-//! Accepts a file of a sanctions list that is older than the last one, or lacks many of its entries.
+//! The `accept-list` proposal: compliance officers accept a sanctions list file that would
+//! otherwise be rejected, because it is older than the last one or omits many of its entries.
 
 use super::prelude::*;
 use crate::{
@@ -7,11 +8,13 @@ use crate::{
     policy::Label,
 };
 
+/// A proposal to accept one specific file of a sanctions list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AcceptList {
+    /// The name of the sanctions list.
     pub list: Label,
-    /// The file's SHA-256.
+    /// The SHA-256 hash of the file.
     pub sha256: Digest,
 }
 

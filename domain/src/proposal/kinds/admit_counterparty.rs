@@ -1,4 +1,5 @@
-//! Admits a counterparty VASP, with which the compliance server then exchanges travel-rule messages.
+//! The `admit-counterparty` proposal: compliance officers admit a counterparty VASP (virtual asset
+//! service provider), with which the compliance server then exchanges Travel Rule messages.
 
 use super::prelude::*;
 use crate::counterparties::{Admitted, Counterparty};

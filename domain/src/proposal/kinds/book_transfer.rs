@@ -1,5 +1,8 @@
-//! Book transfers: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
-//! chain. The policy says who approves them, and auto-approvers can be among those.
+//! The `book-transfer` proposal: moves balances between accounts for trades, fees, interest and
+//! payments between clients.
+//!
+//! A book transfer changes what clients are owed, but involves no on-chain transaction. The
+//! policy's `book_transfers` setting determines its approvers, which may include auto-approvers.
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
@@ -11,15 +14,19 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// Takes amounts from some accounts, and gives them to others. For each asset, both sides have the same sum.
+/// A proposal to debit some accounts and credit others. For each asset, debits and credits must
+/// balance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BookTransfer {
-    /// The order's number in the accounting system. The proposal's id follows from it and from `ordered`.
+    /// The external ID of the order in the institution's accounting system. The proposal's id is
+    /// derived from it and `ordered`.
     pub reference: Label,
+    /// The order date.
     pub ordered: Date,
-    /// In base units of each account's asset.
+    /// The debits, in base units of each account's asset.
     pub from: BTreeMap<AccountId, Amount>,
+    /// The credits, in base units of each account's asset.
     pub to: BTreeMap<AccountId, Amount>,
 }
 
@@ -27,12 +34,12 @@ fn invalid<T>(reason: String) -> Result<T, Refusal> {
     ErrorCode::BookTransferInvalid.refuse(reason)
 }
 
-/// Says which of a book transfer's many accounts a refusal is about.
+/// Returns a function that prefixes a refusal with the account that caused it.
 fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
     move |Refusal { code, reason }| Refusal::new(code, format!("account {account}: {reason}"))
 }
 
-/// Adds up one side of a book transfer by asset.
+/// Sums one side of a book transfer by asset.
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
     let mut sums = AssetAmounts::new();
     for (&account, &amount) in side {
@@ -50,23 +57,24 @@ fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmount
 }
 
 impl BookTransfer {
-    /// The most accounts of a book transfer. Their events take 0.4 MB of the log.
+    /// The maximum number of accounts in a book transfer. At this size, its events take 0.4 MB of
+    /// the log.
     pub const MAX_ACCOUNTS: usize = 1_000;
-    /// The most accounts of a book transfer that lists include: bulk approvals, and the projection of proposals. The
-    /// book transfer's own approval message always shows every account.
+    /// The most accounts of a book transfer that are included in listings: bulk approvals and the
+    /// proposals projection. The book transfer's own approval message always shows every account.
     pub const MAX_LISTED: usize = 10;
 
-    /// The number of accounts on both sides.
+    /// Returns the total number of accounts on both sides.
     pub fn accounts(&self) -> usize {
         self.from.len().saturating_add(self.to.len())
     }
 
-    /// How much of each asset it moves.
+    /// Returns the total debited of each asset, or nothing if the debits are invalid.
     pub(crate) fn moved(&self, state: &State) -> AssetAmounts {
         sums(state, &self.from).unwrap_or_default()
     }
 
-    /// What it takes from each account, for velocity limits.
+    /// Returns the debit of each account, for velocity limits.
     pub(crate) fn debits(&self, state: &State, initiator: UserId) -> Vec<BookDebit> {
         let debit = |(&account, &amount)| {
             let ActiveAccount { client, asset, .. } = *state.active_account(account).ok()?;
@@ -75,7 +83,8 @@ impl BookTransfer {
         self.from.iter().filter_map(debit).collect()
     }
 
-    /// Refuses a book transfer that would create or destroy money.
+    /// Checks the number of accounts, that none is on both sides, and that no funds are created or
+    /// destroyed.
     fn check_sides(&self, state: &State) -> Result<(), Refusal> {
         if !(2..=Self::MAX_ACCOUNTS).contains(&self.accounts()) {
             let count = self.accounts();
@@ -101,7 +110,8 @@ impl BookTransfer {
     }
 }
 
-/// Refuses an amount of zero, and an account whose money isn't its client's.
+/// Refuses a zero amount, and a restricted account, whose funds compliance withholds from its
+/// client.
 fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
@@ -110,8 +120,11 @@ fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     ErrorCode::AccountRestricted.refuse(format!("its money is held, and can only go to {only_to}"))
 }
 
-/// Takes an account's part. Money that is locked, frozen, held or needed as cover can't be booked, because the account
-/// that gets it could pay it out. For the same reason, its client must be allowed to withdraw.
+/// Decides the debit of one account.
+///
+/// Funds that are locked, frozen, held or needed to cover our Lightning node can't be debited,
+/// because the credited account could withdraw them. For the same reason, the client must be
+/// allowed to withdraw.
 fn take(
     state: &State,
     account: AccountId,
@@ -129,8 +142,8 @@ fn take(
     Ok(events)
 }
 
-/// Credits an account's part. Its client must be active, so that no funds are parked with one that compliance has not
-/// admitted.
+/// Decides the credit of one account. Its client must be active, so that funds can't be parked with
+/// a client whom compliance has not admitted.
 fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
     let active_account = state.active_account(account)?;
     check_part(active_account, amount)?;
@@ -138,7 +151,8 @@ fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Deci
     state.decide_account(account, Command::BookTo { account, cause, amount })
 }
 
-/// The sums that the earlier book transfers of one entry take from each account, and give to it.
+/// The running debits and credits per account of the earlier book transfers in one log entry, such
+/// as a bulk approval.
 #[derive(Default)]
 pub(crate) struct BookedSums {
     taken: BTreeMap<AccountId, Amount>,
@@ -147,8 +161,10 @@ pub(crate) struct BookedSums {
 }
 
 impl BookedSums {
-    /// Adds a book transfer that was decided on the state before the entry. Refuses it, unless it would have the same events
-    /// after the earlier ones. It can't spend what they give.
+    /// Adds a book transfer that was decided against the state before the entry.
+    ///
+    /// Refuses it unless it would produce the same events after the earlier book transfers. It
+    /// can't spend their credits.
     pub(crate) fn add(
         &mut self,
         state: &State,
@@ -165,7 +181,7 @@ impl BookedSums {
             take(state, account, sum, cause.clone(), now)?;
         }
         for (&account, &sum) in &given {
-            // A credit covers an overdraft first, so two credits would both cover the same one.
+            // A credit repays an overdraft first, so two credits would both repay the same one.
             if self.given.contains_key(&account)
                 && !state.active_account(account)?.overdraft.is_zero()
             {
@@ -182,7 +198,7 @@ impl BookedSums {
     }
 }
 
-/// Returns one side of a book transfer, with the earlier sums of its accounts added.
+/// Returns one side of a book transfer, with each account's earlier sum added.
 fn with_earlier(
     earlier: &BTreeMap<AccountId, Amount>,
     side: &BTreeMap<AccountId, Amount>,
@@ -195,7 +211,8 @@ fn with_earlier(
     side.iter().map(add).collect()
 }
 
-/// Returns who must approve a book transfer by the policy in force.
+/// Returns the quorums that the policy in force requires for a book transfer. Refuses if book
+/// transfers are disabled.
 pub(crate) fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
     let governance = state.governance.in_force()?;
     if governance.policy.book_transfers.is_empty() {
@@ -212,7 +229,7 @@ impl ProposalAction for BookTransfer {
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        // An officer may have ended all book transfers since this one was proposed.
+        // A security officer may have disabled book transfers since this one was proposed.
         book_transfer_quorums(state)?;
         self.check_sides(state)?;
         let debits = self.debits(state, approved.initiator);

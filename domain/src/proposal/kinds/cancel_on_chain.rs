@@ -1,6 +1,9 @@
-//! Gives up a payment under way, and returns everything to its wallet. Usually signers then sign a cancellation. If a
-//! transaction of others has already spent what the payment needs, nothing is signed, and the transfer is closed at
-//! once.
+//! The `cancel-on-chain` proposal: abandons an in-flight transfer and returns its funds to the
+//! wallet.
+//!
+//! Normally, signers then sign a *cancellation*: a transaction that conflicts with the payment. If
+//! a *foreign* transaction, one that this log didn't authorize, has already spent the payment's
+//! UTXOs or nonce, nothing is signed and the transfer closes immediately.
 
 use super::{
     prelude::*,
@@ -13,28 +16,30 @@ use crate::{
     wallet::{self, AccountNoncesSkipped, OutPoint},
 };
 
+/// A proposal to cancel a transfer that may already be signed or broadcast.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CancelOnChain {
+    /// The transfer to cancel.
     pub transfer: TransferId,
-    /// If a transaction has made the transfer impossible already, as approvers must check for
-    /// themselves.
+    /// The foreign transaction that already conflicts with the transfer, if any. Approvers must
+    /// verify it independently.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excluded_by: Option<ForeignTransaction>,
 }
 
-/// A final transaction that others made with a wallet's key, and that has spent what a transfer
-/// needs.
+/// A final transaction that was signed with a wallet's key outside this log, and that spent a
+/// transfer's UTXOs or nonce.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ForeignTransaction {
-    /// Its id: 64 lower-case hex digits.
+    /// The txid, as 64 lowercase hex digits.
     pub transaction: Txid,
-    /// The UTXOs that it has spent and that are reserved for the transfer. Empty on networks with
-    /// accounts, where it has used the transfer's account nonce.
+    /// The UTXOs reserved for the transfer that it spent. Empty on account-based networks, where it
+    /// used the transfer's nonce.
     pub utxos: Vec<OutPoint>,
-    /// The lowest account nonce that is left, if others have used further ones. Later transfers
-    /// begin there.
+    /// The lowest unused account nonce, if foreign transactions have used later nonces too.
+    /// Subsequent transfers start from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_nonce: Option<u64>,
 }
@@ -52,15 +57,16 @@ impl ProposalAction for CancelOnChain {
         if let Some(foreign) = &self.excluded_by {
             return exclude(state, id, foreign);
         }
-        // From now on signers sign only its cancellation. The quorum can be asked again, because signers refuse
-        // expired approvals. Before signers have heard of the payment, it is stopped instead, which costs nothing.
+        // From now on, signers sign only the cancellation. It can be approved again, because
+        // signers refuse expired approvals. A transfer that hasn't reached signers yet is stopped
+        // instead, which costs no fee.
         let approve = CancellationApproved { proposal: approved.id };
         let events = state.decide_transfer(id, transfer::Command::ApproveCancellation(approve))?;
         let earlier = stuck::cancellation_proposal(state.transfer(id));
         Ok(events.and(payment::void(state, earlier, "it was approved again")?))
     }
 
-    /// Signers require this approval for the cancellation.
+    /// Signers require this approval in order to sign the cancellation.
     fn stays_approved(&self) -> bool {
         self.excluded_by.is_none()
     }
@@ -74,8 +80,8 @@ impl ProposalAction for CancelOnChain {
     }
 }
 
-/// Closes a transfer, because a quorum has seen that others spent what it needs. None of its
-/// transactions can confirm any more, so its funds are free again.
+/// Closes a transfer after a quorum has verified that a foreign transaction spent its UTXOs or
+/// nonce. None of its transactions can confirm any more, so its funds are released.
 fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -95,7 +101,7 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
 }
 
 impl ForeignTransaction {
-    /// Refuses a transaction that can't have made the transfer impossible.
+    /// Refuses a transaction that can't have invalidated the transfer.
     fn check(&self, transfer: &Transfer) -> Result<(), Refusal> {
         match transfer.request().map(|request| request.intent.network().funds()) {
             Some(
@@ -126,6 +132,7 @@ impl ForeignTransaction {
     }
 }
 
+/// Builds the approval message for an ordinary cancellation, including its highest fee.
 fn cancellation(state: &State, id: TransferId) -> Message {
     let message = Message::default()
         .field("GIVE UP", "a payment under way, by a transaction that makes it impossible")
@@ -146,8 +153,10 @@ fn cancellation(state: &State, id: TransferId) -> Message {
         .fields("", (most > approved).then_some(excess))
 }
 
-/// Describes how others have made a payment impossible. Asks approvers to check everything with
-/// their own node, because the server could lie. If the payment still confirms, it can happen twice.
+/// Builds the approval message for closing a transfer because of a foreign transaction.
+///
+/// It tells approvers to verify everything with their own node. A compromised server could lie, and
+/// if the payment still confirms, it can be made twice.
 fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Message {
     let request = state.transfer(id).request();
     let wallet = request.and_then(|request| state.active_wallet(request.intent.wallet).ok());
@@ -157,7 +166,7 @@ fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Mes
     let nonce = nonce.map(|nonce| phrase!("account nonce {}", nonce));
     let utxos = foreign.utxos.iter().map(|utxo| phrase!("{}", utxo));
     let next_nonce = |next| phrase!("{}, because others have used all below it", next);
-    // A transaction that a restored log has lost may pay only some of a batch's members.
+    // A transaction that was lost when the log was restored may pay only some members of a batch.
     let is_batch = request.is_some_and(transfer::TransferRequest::is_batch);
     let must_not = if is_batch { "make any of the payments below" } else { "be this payment" };
     let check =

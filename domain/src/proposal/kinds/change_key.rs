@@ -1,4 +1,5 @@
-//! Changes who holds a key's shares, or renews them.
+//! The `change-key` proposal: refreshes the shares of a threshold key, or reshares it among
+//! different participants. The public key stays the same.
 
 use super::prelude::*;
 use crate::{
@@ -8,8 +9,8 @@ use crate::{
 };
 
 impl ProposalAction for KeyChange {
-    /// Begins the change. If one of its signers was quarantined since it was proposed, this still succeeds, and the
-    /// first round fails.
+    /// Starts the change. If a participant has been quarantined since the proposal was opened, this
+    /// still succeeds, and the first protocol round fails.
     fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         state.decide_key(self.key, Command::Change(ChangeCommand::Approve))
     }
@@ -42,7 +43,7 @@ impl ProposalAction for KeyChange {
     }
 }
 
-/// Lists who stays, who goes and who joins.
+/// Lists the signers that stay, leave, help and join, for the approval message.
 fn list_participants(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
     let KeyChange { key: _, dropped, joining, helpers } = change;
     let signer = |id: &SignerId| phrase!("signer {}", names.id(LabelTarget::Signer(*id)));

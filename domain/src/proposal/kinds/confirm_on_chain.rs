@@ -1,4 +1,9 @@
-//! Lets compliance officers stand in for observers that don't respond. They look at the chain themselves.
+//! The `confirm-on-chain` proposal: compliance officers attest a fact in place of unresponsive
+//! observers.
+//!
+//! Observers are independent services that verify the server's claims about a chain with their own
+//! nodes. The officers must check the chain themselves, so the approval message lists everything
+//! that they need to compare.
 
 use super::{
     credit_discrepancy::surplus_facts, hold_deposit::deposit_facts, prelude::*,
@@ -12,18 +17,21 @@ use crate::{
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
 
+/// A proposal to attest an on-chain fact manually.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmOnChain {
+    /// The fact to attest.
     pub fact: AttestedFact,
-    /// The hash of what the log says about the fact ([`fact_content`]), so that the server can't change that between two
-    /// approvals. The API fills it in.
+    /// The hash of the log's details about the fact ([`fact_content`]), so that the server can't
+    /// change them between two approvals. The API fills it in.
     #[serde(default)]
     pub content: Digest,
 }
 
 impl ProposalAction for ConfirmOnChain {
-    /// The initiator of a payment has no say about whether it can be made again.
+    /// Excludes a withdrawal's initiator from attesting that it is unpaid, which would allow it to
+    /// be made again.
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         let AttestedFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
         screening::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
@@ -65,6 +73,7 @@ impl ProposalAction for ConfirmOnChain {
     }
 }
 
+/// Shows a deposit's block and source addresses, and flags any that are our own.
 fn block_and_source_addresses(state: &State, id: DepositId) -> Message {
     let Some(seen) = state.deposit(id).seen() else { return Message::default() };
     let network = state.network_of(seen.wallet);
@@ -77,6 +86,7 @@ fn block_and_source_addresses(state: &State, id: DepositId) -> Message {
         .fields("From:", source_addresses)
 }
 
+/// Shows the transaction, block and fee of a confirmed transfer.
 fn confirmed_payment(state: &State, id: TransferId) -> Message {
     let Some(Transfer::Confirmed(payment)) = state.transfers.get(&id) else {
         return Message::default();
@@ -90,7 +100,8 @@ fn confirmed_payment(state: &State, id: TransferId) -> Message {
         .field("Fee:", quantity(state, *fee, network.native_asset()))
 }
 
-/// Lists the signed transactions. The server may hide others, so approvers must look at the destination too.
+/// Lists the signed transactions. A compromised server could hide others, so approvers must also
+/// check the destination.
 fn transactions(state: &State, id: TransferId) -> Message {
     let attempts = state.transfer(id).attempts();
     let mut message = Message::default();

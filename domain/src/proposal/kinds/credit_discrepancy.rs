@@ -1,4 +1,8 @@
-//! Credits a client with what a wallet has on its chain and the log lacks. The address that has it says which client.
+//! The `credit-discrepancy` proposal: credits a client with a surplus, meaning funds that a wallet
+//! holds on chain but that the log doesn't record.
+//!
+//! The address that holds the surplus identifies the client. The credit is recorded as a deposit
+//! and closes the discrepancy.
 
 use super::prelude::*;
 use crate::{
@@ -9,11 +13,13 @@ use crate::{
     reconciliation::{self, DiscrepancyCredited, DiscrepancyKind, Gap},
 };
 
+/// A proposal to credit a reconciliation surplus to the client whose address holds it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreditDiscrepancy {
+    /// The open discrepancy that records the surplus.
     pub discrepancy: DiscrepancyId,
-    /// The discrepancy or a part of it, in base units.
+    /// The amount to credit, in base units: all or part of the surplus.
     pub amount: Amount,
 }
 
@@ -63,9 +69,9 @@ impl ProposalAction for CreditDiscrepancy {
     }
 }
 
-/// Describes a discrepancy that is credited, with the address, the block and both records, so that approvers can
-/// check them on the chain.
-/// `None` if no such discrepancy is open.
+/// Describes a credit with the address, the block and both balances, so that approvers can verify
+/// them on chain. Returns `None` if no such discrepancy is open, or if it can't be attributed to a
+/// client.
 fn discrepancy_facts(
     state: &State,
     names: Names<'_>,
@@ -101,7 +107,7 @@ fn discrepancy_facts(
     Some(message)
 }
 
-/// Describes the whole surplus of a discrepancy, as a quorum could credit it.
+/// Describes the credit of a discrepancy's whole surplus, which a quorum could approve later.
 pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DiscrepancyId) -> Option<Message> {
     let Gap::More(surplus) = state.reconciliation.get(id)?.kind.gap() else { return None };
     Some(

@@ -1,5 +1,7 @@
-//! Keeps a deposit from its client. Its money goes to an account of its own, which can only pay back whoever sent it,
-//! or an authority. An ordinary transfer does that.
+//! The `hold-deposit` proposal: withholds a deposit that is pending screening from its client.
+//!
+//! The funds are credited to a dedicated, restricted account that can pay only one address: the
+//! sender's, or an authority's. An ordinary transfer then pays them out.
 
 use super::prelude::*;
 use crate::{
@@ -10,14 +12,18 @@ use crate::{
     screening::ScreeningSubject,
 };
 
+/// A proposal to hold a deposit for return or seizure, or to change the destination of a held
+/// deposit.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HoldDeposit {
+    /// The deposit to hold.
     pub deposit: DepositId,
+    /// Whether the funds are returned to the sender or seized by an authority.
     pub ending: HeldOutcome,
-    /// The only address that gets the money.
+    /// The only address that the held funds can be paid to.
     pub to: Address,
-    /// Commitment to the evidence, such as that the sender's institution has confirmed the address.
+    /// A commitment to the evidence, such as the sending institution's confirmation of the address.
     pub record: Digest,
 }
 
@@ -31,7 +37,7 @@ impl ProposalAction for HoldDeposit {
         let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
         if matches!(deposit, Some(Deposit::PendingScreening { .. })) {
-            // Otherwise officers could "return" invented money to an attacker.
+            // Otherwise officers could "return" a fabricated deposit to an attacker.
             return check_deposit_observed(state, self.deposit);
         }
         if is_held {
@@ -40,7 +46,7 @@ impl ProposalAction for HoldDeposit {
         ErrorCode::DepositState.refuse("only a deposit that waits for compliance can be held")
     }
 
-    /// If the deposit was held before, only its destination changes.
+    /// If the deposit is already held, only its destination changes.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
         screening::check_same_quorums(state, id, approved.quorums)?;
@@ -50,14 +56,15 @@ impl ProposalAction for HoldDeposit {
         let Deposit::PendingScreening { seen, .. } = state.deposit(id) else {
             return state.decide_account(account, restrict);
         };
-        // Whoever can spend a UTXO's native coins can spend its tokens too.
+        // Spending a UTXO's native asset also spends its tokens, so they must be decided first.
         if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
             let reason = format!("decide first about deposit {token}, a token in the same output");
             return ErrorCode::DepositState.refuse(reason);
         }
         let client = state.active_account(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
-        // After a reorg the account exists already, and the deposit may have returned in another asset.
+        // After a reorg, the account already exists, and the deposit may have reappeared in another
+        // asset.
         if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
             let reason =
                 "the deposit was held in another asset before a reorg: check the chain node";
@@ -94,7 +101,7 @@ impl ProposalAction for HoldDeposit {
     }
 }
 
-/// Returns the events of several commands to one account, each of which sees those before.
+/// Decides several commands for one account, each against the state that the previous ones produce.
 fn decide_in_turn(
     state: &State,
     id: AccountId,
@@ -112,6 +119,7 @@ fn decide_in_turn(
     Ok(events)
 }
 
+/// Describes a deposit for an approval message.
 pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> Message {
     let Some(seen) = state.deposit(id).seen() else {
         return Message::default().field("Deposit:", id);

@@ -1,4 +1,7 @@
-//! Makes a key, which signers hold in shares, whole, or together with cosigners of a multisig key.
+//! The `key-ceremony` proposal: authorizes the generation of a threshold key, a single key, or a
+//! multisig key that may include external cosigners.
+//!
+//! The proposal stays approved while the signers run the ceremony.
 
 use super::prelude::*;
 use crate::{
@@ -6,11 +9,13 @@ use crate::{
     transfer,
 };
 
+/// A proposal to generate a key.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KeyCeremony {
+    /// The key's id, protocol, participants and threshold.
     #[serde(flatten)]
     pub plan: CeremonyPlan,
-    /// For a multisig key: the cosigners that aren't signers.
+    /// For a multisig key, the external cosigners: those that aren't Strongroom signers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cosigners: Vec<Cosigner>,
 }
@@ -36,6 +41,7 @@ impl ProposalAction for KeyCeremony {
     }
 }
 
+/// Builds the approval message for a threshold or single key.
 fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
     let participants =
         plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
@@ -46,7 +52,8 @@ fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
         .fields("Held by:", participants.map(|participant| phrase!("signer {}", participant)))
 }
 
-/// Lists every cosigner, because as many of them as must sign can spend without this log.
+/// Builds the approval message for a multisig key. It lists every cosigner, because any set of them
+/// that meets the threshold can spend without this log.
 fn multisig(names: Names<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> Message {
     let total = plan.participants.len().saturating_add(cosigners.len());
     let signers = plan.participants.iter().map(|signer| {

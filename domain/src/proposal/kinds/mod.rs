@@ -1,5 +1,8 @@
-//! The kinds of proposals. Each has a file with everything about it: its fields, who decides, what follows, and what
-//! approvers read.
+//! The kinds of proposals, one per file.
+//!
+//! A proposal's [`Subject`] is the action that a quorum votes on. Each kind implements
+//! `ProposalAction`, which defines its approvers, its validation, its effect and the approval
+//! message that approvers sign. To add a kind, create a file and add a row to `proposal_kinds!`.
 
 mod accept_list;
 mod admit_counterparty;
@@ -55,7 +58,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What most kinds need.
+/// Imports shared by most proposal kinds.
 mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
@@ -68,33 +71,39 @@ mod prelude {
     pub(super) use serde::{Deserialize, Serialize};
 }
 
+/// Generates [`Subject`] and its dispatch methods from the list of kinds.
 macro_rules! proposal_kinds {
     ($($name:literal = $variant:ident($question:ty), [$($role:ident),+] => $decides:ident;)*) => {
-        /// What a quorum is asked to approve.
+        /// The action that a proposal submits to a quorum.
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub enum Subject {
-            $(#[serde(rename = $name)] $variant($question),)*
+            $(
+            /// A kind of proposal, described by the type that it holds.
+            #[serde(rename = $name)] $variant($question),
+            )*
         }
 
         impl Subject {
+            /// Every kind of proposal, with the roles that may initiate it.
             pub const KINDS: &'static [ProposalKind] =
                 &[$(ProposalKind { name: $name, initiator_roles: &[$(Role::$role),+] },)*];
 
-            /// The names of all kinds in the log.
+            /// The names of all kinds, as stored in the log.
             pub const NAMES: &'static [&'static str] = &[$($name),*];
 
-            /// The name of its kind in the log.
+            /// Returns the name of this kind, as stored in the log.
             pub const fn name(&self) -> &'static str {
                 match self { $(Self::$variant(_) => $name,)* }
             }
 
-            /// The roles that may ask it.
+            /// Returns the roles that may initiate this kind of proposal.
             pub const fn initiator_roles(&self) -> &'static [Role] {
                 match self { $(Self::$variant(_) => &[$(Role::$role),+],)* }
             }
 
-            /// Returns who decides about it, by the governance configuration in force.
+            /// Returns the quorums that must approve this subject under the governance
+            /// configuration in force.
             pub(crate) fn quorums(&self, state: &State) -> Result<Quorums, Refusal> {
                 let governance = state.governance.in_force()?;
                 let requirements = match self {
@@ -103,6 +112,7 @@ macro_rules! proposal_kinds {
                 self.question().quorums(state, governance.quorums(requirements))
             }
 
+            /// Returns the implementation of this kind of proposal.
             pub(crate) fn question(&self) -> &dyn ProposalAction {
                 match self { $(Self::$variant(question) => question,)* }
             }
@@ -117,9 +127,9 @@ macro_rules! proposal_kinds {
 }
 
 proposal_kinds! {
-    // The name in the log, the type of the question, the roles that may ask it, and the list of the governance
-    // quorums that says who decides. The policy says who decides about transfers and book transfers, so the list in their
-    // rows isn't used.
+    // Each row has the name in the log, the variant and its type, the roles that may initiate it,
+    // and the governance quorum that approves it. The policy determines the approvers of transfers
+    // and book transfers, so the quorum in those two rows is unused.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
     "book-transfer" = BookTransfer(BookTransfer), [Initiator] => release;
     "key-ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
@@ -129,12 +139,14 @@ proposal_kinds! {
     "release-key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
     "raise-max-fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
     "cancel-on-chain" = CancelOnChain(CancelOnChain), [Officer, Initiator] => release;
-    // Officers may ask for the next two, because they learn first that a signer can't be trusted.
+    // Security officers may initiate the next two, because they are the first to learn that a
+    // signer is compromised.
     "change-key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
     "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;
     "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
     "release-signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
-    // A client can withdraw what was credited, so a credit needs as many approvals as the largest payment.
+    // A client can withdraw what was credited, so a credit needs as many approvals as the largest
+    // withdrawal.
     "credit-discrepancy" = CreditDiscrepancy(CreditDiscrepancy), [Officer, Initiator] => policy;
     "prove-reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
     "screening" = Screening(ProposedScreening), [Compliance] => compliance;
@@ -146,56 +158,61 @@ proposal_kinds! {
     "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
 }
 
-/// What is known about a kind of proposal before anybody makes one.
+/// The static properties of a kind of proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProposalKind {
-    /// In the log.
+    /// The name, as stored in the log.
     pub name: &'static str,
-    /// The roles that may make such a proposal.
+    /// The roles that may initiate this kind of proposal.
     pub initiator_roles: &'static [Role],
 }
 
-/// A proposal whose quorum was reached.
+/// The context for executing a proposal that has reached its quorum, or for a dry run when it is
+/// opened.
 pub(crate) struct ApprovedProposal<'a> {
     pub(crate) id: ProposalId,
     pub(crate) initiator: UserId,
-    /// Those that were asked.
+    /// The quorums that the proposal was opened with.
     pub(crate) quorums: &'a Quorums,
-    /// The date of the entry that is being decided.
+    /// The timestamp of the entry being decided.
     pub(crate) now: Timestamp,
 }
 
-/// What all kinds of proposals have in common.
+/// The behavior of one kind of proposal.
 pub(crate) trait ProposalAction {
-    /// Returns who decides. `default_quorums` are the quorums that the governance configuration names for this kind.
+    /// Returns the quorums that must approve. `default_quorums` are those that the governance
+    /// configuration assigns to this kind.
     fn quorums(&self, _state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         Ok(default_quorums)
     }
 
-    /// Refuses what couldn't be carried out if it were approved now, so that nobody is asked about it.
+    /// Refuses an action that would fail if it were approved now, so that it never reaches
+    /// approvers. The default is a dry run of [`Self::execute`].
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         self.execute(state, if_approved).map(drop)
     }
 
-    /// How many seconds it waits after its approval.
+    /// Returns the time lock after approval, in seconds.
     fn delay_s(&self, _governance: &ActiveGovernance) -> u64 {
         0
     }
 
-    /// Returns what follows at once from a reached quorum.
+    /// Returns the events that follow immediately when the quorum is reached.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
 
-    /// Whether more must happen after [`Self::execute`]. The proposal stays approved until then.
+    /// Returns whether further steps follow [`Self::execute`]. If so, the proposal stays approved
+    /// until they finish; otherwise it is fulfilled immediately.
     fn stays_approved(&self) -> bool {
         false
     }
 
-    /// Ends the transfer, the new key or the key change that a closed proposal was about. `end` is the command to a
-    /// transfer.
+    /// Ends the transfer, key ceremony or key change of a proposal that closed without being
+    /// fulfilled. `end` is the command to apply if the subject is a transfer.
     fn on_abort(&self, _state: &State, _end: Command, _reason: &str) -> DecisionResult {
         Ok(Events::default())
     }
 
-    /// Returns what approvers read and sign. It must show every field, and be understandable without the log.
+    /// Returns the approval message that approvers read and sign. It must show every field, and be
+    /// understandable without the log.
     fn text(&self, state: &State, names: Names<'_>) -> Message;
 }

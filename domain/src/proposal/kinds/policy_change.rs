@@ -1,4 +1,5 @@
-//! Puts a new policy in force, after a delay in which any officer can veto it.
+//! The `policy-change` proposal: replaces the policy, after a time lock during which any security
+//! officer can veto it.
 
 use super::prelude::*;
 use crate::{approval_message::policy, governance::ActiveGovernance, policy::Policy};
@@ -12,7 +13,7 @@ impl ProposalAction for Policy {
         governance.quorums.policy_delay_s
     }
 
-    /// [`crate::Command::EnactPolicy`] puts it in force after its delay.
+    /// Does nothing yet: [`crate::Command::EnactPolicy`] enacts the policy after the time lock.
     fn execute(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         Ok(Events::default())
     }

@@ -1,8 +1,10 @@
-//! Opens a proof of reserves.
+//! The `prove-reserves` proposal: starts a proof of reserves outside the policy's schedule. See
+//! [`crate::reserves`].
 
 use super::prelude::*;
 use crate::decision::reserves;
 
+/// A proposal to open a new proof-of-reserves epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProveReserves {}

@@ -1,4 +1,5 @@
-//! Lets a transfer under way cost more, because it doesn't confirm.
+//! The `raise-max-fee` proposal: raises the max fee of an in-flight transfer, so that a stuck
+//! transaction can be fee-bumped beyond what was originally approved.
 
 use super::{
     prelude::*,
@@ -11,11 +12,13 @@ use crate::{
     wallet::{self, ReservationRaised},
 };
 
+/// A proposal to raise the max fee of an in-flight transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RaiseMaxFee {
+    /// The transfer whose max fee is raised.
     pub transfer: TransferId,
-    /// For all attempts together, in base units of the native asset.
+    /// The new max fee for all attempts together, in base units of the native asset.
     pub max_fee: Amount,
 }
 
@@ -31,7 +34,7 @@ impl ProposalAction for RaiseMaxFee {
         quorums_under_way(state, self.transfer, default_quorums)
     }
 
-    /// The max fee must be higher than before, and the policy must allow it.
+    /// Requires a higher max fee than before, and one that the policy allows.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         let request = state.request(self.transfer)?;
         state.decide_transfer(self.transfer, self.command(if_approved))?;
@@ -39,7 +42,8 @@ impl ProposalAction for RaiseMaxFee {
         judge_again(state, &raised_intent, request)?.allowed().map(drop)
     }
 
-    /// Account and wallet reserve more, unless the fee comes out of the amount.
+    /// Increases the account's hold and the wallet's reservation, unless the fee is subtracted from
+    /// the amount.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         let intent = &state.request(id)?.intent;

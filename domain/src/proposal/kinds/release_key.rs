@@ -1,11 +1,13 @@
-//! Lets a quarantined key sign again.
+//! The `release-key` proposal: lifts a key's quarantine, so that signers use the key again.
 
 use super::prelude::*;
 use crate::{KeyId, key};
 
+/// A proposal to release a key from quarantine.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReleaseKey {
+    /// The quarantined key.
     pub key: KeyId,
 }
 

@@ -1,4 +1,5 @@
-//! Lets others work with a quarantined signer again.
+//! The `release-signer` proposal: lifts the quarantine that a security officer imposed on a signer,
+//! so that other signers cooperate with it again.
 
 use super::prelude::*;
 use crate::{
@@ -6,9 +7,11 @@ use crate::{
     signer::{Command, Released},
 };
 
+/// A proposal to release a signer from quarantine.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReleaseSigner {
+    /// The quarantined signer.
     pub signer: SignerId,
 }
 

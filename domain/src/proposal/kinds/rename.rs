@@ -1,12 +1,16 @@
-//! Gives a wallet, a signer, a client or an account another label.
+//! The `rename` proposal: changes the label of a wallet, signer, client or account. Labels are the
+//! display names that later approval messages show.
 
 use super::prelude::*;
 use crate::{decision::labels, labels::LabelChanged, policy::Label};
 
+/// A proposal to change a label.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rename {
+    /// The wallet, signer, client or account to rename.
     pub labeled: LabelTarget,
+    /// The new label.
     pub label: Label,
 }
 

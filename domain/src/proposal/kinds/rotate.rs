@@ -1,4 +1,8 @@
-//! Gives a wallet up: its successor gets everything that is worth a sweep, and its key is retired.
+//! The `rotate` proposal: key rotation. All funds that are worth moving go to a *successor* wallet
+//! with a new key, and the old key is retired.
+//!
+//! Approving the rotation also approves a fee budget for the rotation transfers that move the
+//! funds.
 
 use super::{prelude::*, transfer::describe_fee_account};
 use crate::{
@@ -7,7 +11,8 @@ use crate::{
 };
 
 impl ProposalAction for Rotation {
-    /// Earlier sweeps count towards the total, so a second rotation must ask for more than they used up.
+    /// Earlier rotation transfers count toward the total fee budget, so a repeated rotation must
+    /// leave room for at least one more.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         self.execute(state, if_approved)?;
         let budget = state.budgets.get(&self.wallet).cloned().unwrap_or_default();
@@ -55,7 +60,7 @@ impl ProposalAction for Rotation {
     }
 }
 
-/// Checks that the account can pay the network's fees.
+/// Checks that the fee account is in the network's native asset, and that the max fee isn't zero.
 fn check_fees(state: &State, rotation: &Rotation, wallet: &ActiveWallet) -> Result<(), Refusal> {
     let account = state.active_account(rotation.fee_account)?;
     if account.asset != wallet.network.native_asset() {
@@ -69,6 +74,7 @@ fn check_fees(state: &State, rotation: &Rotation, wallet: &ActiveWallet) -> Resu
     Ok(())
 }
 
+/// Checks that the successor can receive the wallet's funds, and that the fees can be paid.
 fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     let refuse = |reason: String| ErrorCode::RotationInvalid.refuse(reason);
     let Rotation { wallet, successor, .. } = *rotation;

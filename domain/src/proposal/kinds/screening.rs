@@ -1,4 +1,5 @@
-//! Responds to a check of compliance by hand, because its result is doubtful or its service is down.
+//! The `screening` proposal: compliance officers clear a screening check manually, because its
+//! result is inconclusive or its service is unavailable.
 
 use super::{hold_deposit::deposit_facts, prelude::*, transfer::payment_under_way};
 use crate::{
@@ -7,13 +8,15 @@ use crate::{
     screening::{ScreeningCheck, ScreeningSubject},
 };
 
+/// A proposal to clear one screening check of a transfer or deposit.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProposedScreening {
-    /// A transfer or a deposit.
+    /// The transfer or deposit to clear.
     pub about: ScreeningSubject,
+    /// The check to clear.
     pub check: ScreeningCheck,
-    /// Commitment to the evidence, which the officers have read on the compliance pages.
+    /// A commitment to the evidence, which the officers reviewed in the compliance console.
     pub record: Digest,
 }
 

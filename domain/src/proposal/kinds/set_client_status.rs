@@ -1,4 +1,8 @@
-//! Admits clients in a class of the policy, changes their class, or closes them.
+//! The `set-client-status` proposal: compliance officers admit clients, change their class, or
+//! offboard them.
+//!
+//! A *class* is one of the client categories that the policy defines, and by which its rules can be
+//! scoped.
 
 use super::prelude::*;
 use crate::{
@@ -8,12 +12,15 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
+/// A proposal to give one or more clients the same status.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetClientStatus {
+    /// The affected clients: from 1 to [`MAX_CLIENTS`].
     pub clients: BTreeSet<ClientId>,
+    /// Their new status.
     pub status: ClientStatus,
-    /// Commitment to the evidence, which the officers have read.
+    /// A commitment to the evidence that the officers reviewed.
     pub record: Digest,
 }
 

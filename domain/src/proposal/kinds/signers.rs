@@ -1,4 +1,7 @@
-//! Enrolls or retires a signer.
+//! The `signers` proposal: enrolls a signer in the governance configuration, or retires one.
+//!
+//! Connected signers are also witnesses that cosign the log, so the approval message shows the
+//! effect on witnessing.
 
 use super::prelude::*;
 use crate::{
@@ -38,7 +41,7 @@ impl ProposalAction for SignerChange {
     }
 }
 
-/// Refuses to enroll a signer twice, and to retire one that takes part in a key.
+/// Refuses to reuse a signer id, or to retire a signer that participates in a key.
 fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     let id = change.signer();
     if matches!(change, SignerChange::Enroll(_)) {
@@ -65,6 +68,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     }
 }
 
+/// Builds the approval message for enrolling a signer.
 fn enrolled(enrollment: &Enrollment) -> Message {
     let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
     let (title, witness_key) = match link {

@@ -1,4 +1,7 @@
-//! Payments, and what approvers read about one that is under way.
+//! The `transfer` proposal, which approves a transfer that has passed the policy.
+//!
+//! This file also has the functions with which other proposal kinds describe a transfer *under
+//! way*, meaning one that has been requested but isn't yet confirmed or closed.
 
 use super::prelude::*;
 use crate::{
@@ -7,33 +10,38 @@ use crate::{
     transfer::BatchWithdrawal, transfer::Command,
 };
 
+/// A proposal to carry out a transfer, with the results of its policy evaluation.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProposedTransfer {
+    /// The transfer to approve.
     pub intent: Intent,
-    /// The allowlist's name for the destination.
+    /// The label of the destination on the allowlist.
     pub known_as: Label,
-    /// How long the transfer waits after its approval.
+    /// The time lock after approval, in seconds.
     pub delay_s: u64,
-    /// The rules that it has passed.
+    /// The ids of the policy rules that the transfer passed.
     pub rules: Vec<Label>,
+    /// The anomalies to highlight in the approval message.
     pub unusual: Vec<TransferAnomaly>,
 }
 
-/// What approvers should notice about a transfer, by what the log knew when it was requested.
+/// A warning for approvers, based on the log's history at the time of the request.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum TransferAnomaly {
-    /// Nothing was ever paid to this destination.
+    /// This destination has never been paid.
     FirstPayment,
-    /// It is more than was ever paid to this destination.
+    /// The amount exceeds every earlier payment to this destination.
     LargestAmount {
-        /// The highest amount until now.
+        /// The largest earlier amount, in base units.
         so_far: Amount,
     },
-    /// It was paid before, but without being on the allowlist itself. So the amounts are forgotten, and may have been tiny.
+    /// The destination was paid before, but had no allowlist entry of its own. Those amounts
+    /// weren't retained, and may have been tiny.
     UnknownAmounts,
-    /// The destination came onto the allowlist recently.
+    /// The destination was added to the allowlist recently, at `since`.
     NewDestination { since: Timestamp },
 }
 
@@ -55,7 +63,8 @@ impl ProposalAction for ProposedTransfer {
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        // The delay is in the frame of the message, as the proposal's time lock.
+        // The common part of the approval message already shows the delay as the proposal's time
+        // lock.
         let Self { intent, known_as, delay_s: _, rules, unusual } = self;
         payment(state, names, intent, known_as)
             .field("Rules passed:", Phrase::join(", ", rules))
@@ -64,6 +73,7 @@ impl ProposalAction for ProposedTransfer {
     }
 }
 
+/// Builds the part of the approval message that describes the intent.
 fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -> Message {
     let contract = match (intent.to_contract, intent.call.is_some(), intent.asset.is_native()) {
         (false, false, _) | (true, true, _) => None,
@@ -95,13 +105,15 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .field("Transfer:", intent.transfer)
 }
 
+/// Identifies a Lightning invoice by its payment hash and the hash of its text.
 fn invoice_lines(PaymentRequest { text, id, expires_at }: &PaymentRequest) -> Message {
     Message::default()
         .field("Invoice:", phrase!("valid until {}, payment hash {}", expires_at, id))
         .field("Invoice text:", phrase!("SHA-256 {}", Digest::sha256(text.as_bytes())))
 }
 
-/// Returns the function, and each value that the initiator has chosen. These are indented, so none can pass for another line.
+/// Shows the contract function and each argument that the initiator chose. Arguments are indented
+/// so that none can spoof another line of the message.
 fn call_lines(state: &State, intent: &Intent) -> Message {
     let Some(call) = &intent.call else { return Message::default() };
     let mut message = Message::default().field("Calls:", &call.function);
@@ -111,19 +123,21 @@ fn call_lines(state: &State, intent: &Intent) -> Message {
     message
 }
 
-/// The initiator has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
+/// Shows an order's external ID and date. The initiator chooses the ID, so it is quoted to keep it
+/// from passing for verified information.
 pub(super) fn order_lines(reference: &Label, ordered: Date) -> Message {
     Message::default()
         .field("Reference:", Phrase::quoted(reference.as_str()))
         .field("Ordered on:", ordered)
 }
 
-/// Identifies a token by its whole contract address, because symbols can be alike. `None` for a native asset.
+/// Identifies a token by its full contract address, because symbols aren't unique. Returns `None`
+/// for a native asset.
 fn token(state: &State, intent: &Intent) -> Option<Phrase> {
     (!intent.asset.is_native()).then(|| Phrase::token(&state.tokens(), intent.asset))
 }
 
-/// Names the account that pays the network fee, unless it is the one that pays the amount.
+/// Names the account that pays the network fee, unless it is the account that pays the amount.
 fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
     (intent.fee_account != intent.account)
         .then(|| describe_fee_account(state, names, intent.fee_account))
@@ -137,13 +151,13 @@ pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: Acc
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
 }
 
-/// Names the client, if it has a label. Its id alone says no more than the account's.
+/// Names the client if it has a label. Its id alone would add nothing to the account's.
 fn labeled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
     let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }
 
-/// States the least amount that arrives, if the fee comes out of the amount.
+/// Describes the minimum amount that arrives, if the fee is subtracted from the amount.
 pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
     intent.subtract_fee.then(|| {
         let least = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
@@ -170,7 +184,7 @@ impl TransferAnomaly {
     }
 }
 
-/// Describes a payment that users have approved before.
+/// Describes an existing transfer, for the approval message of another proposal about it.
 pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> Message {
     let Some(request) = state.transfer(id).request() else {
         return Message::default().field("Transfer:", id);
@@ -198,9 +212,12 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
         .field("Transfer:", id)
 }
 
-/// Returns who decides about a transfer under way: the quorums that approved it. Nobody approved a
-/// sweep, a payment's approvals are used up after its first confirmation, and auto-approvers decide only
-/// whether to pay. Then the governance quorums decide.
+/// Returns the quorums for a proposal about a transfer under way: normally those that approved the
+/// transfer.
+///
+/// Falls back to `default_quorums`, from the governance configuration, in three cases: the transfer
+/// needed no approval (a sweep), its approvals were consumed by its first confirmation, or its
+/// approvers include auto-approvers, which only decide whether to pay.
 pub(super) fn quorums_under_way(
     state: &State,
     id: TransferId,

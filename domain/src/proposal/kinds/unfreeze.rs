@@ -1,4 +1,5 @@
-//! Lifts freezes, each of which a single security officer has set.
+//! The `unfreeze` proposal: lifts freezes. A single security officer can impose a freeze, but
+//! lifting it takes a quorum.
 
 use super::prelude::*;
 use crate::{

@@ -1,4 +1,8 @@
-//! Changes users, service accounts, quorums, witnesses, builds, the log's keys or its protocol version. Approvers read the present state and the new one.
+//! The `users` proposal: changes the governance configuration's users, service accounts, quorums,
+//! witnesses, admitted signer builds, log keys or protocol version.
+//!
+//! Most of this file builds the approval messages, which show both the current and the proposed
+//! state.
 
 use super::prelude::*;
 use crate::{
@@ -11,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl ProposalAction for UserChange {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
+        // The secret for a proof of reserves is derived from the log's key, so the key must not
+        // change while a proof is open.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
             let reason = format!(
                 "proof of reserves {} is open: seal or abort it before the log's keys change",
@@ -32,6 +37,7 @@ impl ProposalAction for UserChange {
     }
 }
 
+/// Builds the approval message for a change.
 fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -> Message {
     let message = Message::default();
     match change {
@@ -102,14 +108,15 @@ fn describe_protocol_version(current: u32, next: u32) -> Message {
         .line("needs a release that supports this protocol version. Its changelog lists the rules that change.")
 }
 
-/// Lists the admitted builds with the number of signers that run them, and warns of signers that would get no work.
+/// Lists the admitted builds with the number of signers running each, and warns about signers that
+/// would get no new work.
 fn describe_builds(
     state: &State,
     governance: &ActiveGovernance,
     next: &BTreeMap<Digest, Label>,
 ) -> Message {
-    // A hacked signer could name another build every few seconds, so that each statement is out of date before it is
-    // signed. A quarantine stops that.
+    // A compromised signer could report a different build every few seconds, so that each approval
+    // message is stale before it is signed. Ignoring quarantined signers lets an officer stop that.
     let signers = governance.signers.keys().filter_map(|id| state.signers.get(id));
     let trusted: Vec<_> = signers.filter(|signer| signer.quarantine.is_none()).collect();
     let running: Vec<Digest> =
@@ -148,7 +155,7 @@ fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> Message {
         .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::sha256(ml_dsa_44.as_slice())))
 }
 
-/// Lists what is gone, what is new and what stays.
+/// Lists the removed (`-`), added (`+`) and unchanged items.
 fn list_changes<T: Ord>(
     before: &BTreeSet<T>,
     after: &BTreeSet<T>,

@@ -1,67 +1,90 @@
-//! Changes of users, service accounts, quorums, witnesses, builds, the log's keys and its protocol version. A change is made to a copy
-//! of the governance configuration first, and refused if that would be invalid, for example because too few users
-//! could approve something. `quorums.rs` says who must approve changes.
+//! Changes to the governance configuration other than the policy and the signers: users, service
+//! accounts, quorums, witnesses, admitted builds, the log's keys and its protocol version.
+//!
+//! Each [`UserChange`] is the subject of a proposal; `quorums.rs` defines who must approve it. It
+//! is first applied to a copy of the configuration, and refused if the result is invalid, for
+//! example because a quorum could no longer be met.
 
 use super::{ActiveGovernance, GovernanceQuorums, Role, ServiceAccount, User, Witnessing};
 use crate::{Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A change to the governance configuration. Despite the name, it also covers service accounts,
+/// quorums and the settings of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum UserChange {
+    /// Enrolls a new user.
     Enroll(User),
-    /// Votes that this user gave no longer count.
+    /// Removes a user. Their votes no longer count.
     Remove {
+        /// The user to remove.
         user: UserId,
     },
+    /// Replaces a user's roles and groups.
     ChangeRights {
+        /// The user to change.
         user: UserId,
-        /// All roles from now on.
+        /// The complete new set of roles.
         roles: BTreeSet<Role>,
-        /// All groups from now on.
+        /// The complete new set of approver groups.
         groups: BTreeSet<Label>,
     },
+    /// Adds an approval key, with which the user signs votes.
     AddKey {
+        /// The key's owner.
         user: UserId,
+        /// The key to add. It must not be enrolled already.
         key: ApprovalKey,
     },
-    /// Votes that were signed with this key no longer count.
+    /// Removes an approval key. Votes signed with it no longer count.
     RemoveKey {
+        /// The key's owner.
         user: UserId,
-        /// The key's public bytes.
+        /// The public key to remove.
         key: Bytes,
     },
-    /// The user may enroll a sign-in credential again.
+    /// Issues a new invitation, with which the user can enroll a sign-in credential again.
     Invite {
+        /// The invited user.
         user: UserId,
-        /// SHA-256 of the one-time secret.
+        /// The SHA-256 of the invitation's one-time secret.
         invitation: Digest,
     },
+    /// Enrolls a new service account.
     EnrollServiceAccount(ServiceAccount),
+    /// Removes a service account.
     RemoveServiceAccount {
+        /// The service account to remove.
         service_account: UserId,
     },
+    /// Replaces the quorums that approve governance changes.
     ChangeQuorums(GovernanceQuorums),
-    /// Changes who cosigns the log besides the signers, and how long cosignatures count.
+    /// Replaces the outside witnesses and the maximum age of cosignatures.
     ChangeWitnesses(Witnessing),
     /// Replaces the list of builds that signers may run. An empty list admits any build.
     ChangeBuilds {
+        /// The SHA-256 and unique display name of each admitted build.
         builds: BTreeMap<Digest, Label>,
     },
-    /// Replaces both keys that sign checkpoints. The log gets its next name, as after a rollback, so
-    /// that each name has only one pair of keys.
+    /// Replaces both checkpoint signing keys. As in a rollback, the log gets a new origin (its name
+    /// in checkpoints), so that each origin has exactly one pair of keys.
     ChangeLogKeys {
+        /// The new Ed25519 public key.
         log_key: Bytes,
+        /// The new ML-DSA-44 public key.
         log_key_ml_dsa_44: Bytes,
     },
-    /// Puts the rules of a later protocol version in force, from the next entry on.
+    /// Upgrades the log to a later protocol version, effective from the next entry.
     ChangeProtocolVersion {
+        /// The new version, which must be higher than the current one.
         protocol_version: u32,
     },
 }
 
 impl UserChange {
+    /// Returns the kebab-case name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Enroll(_) => "enroll",
@@ -80,7 +103,7 @@ impl UserChange {
         }
     }
 
-    /// The user or service account that the change is about.
+    /// Returns the user or service account that the change affects, if any.
     pub const fn user(&self) -> Option<UserId> {
         match self {
             Self::Enroll(User { id: user, .. })
@@ -101,7 +124,11 @@ impl UserChange {
 }
 
 impl ActiveGovernance {
-    /// The governance configuration after `change`. Refuses a change that would make it invalid.
+    /// Returns the configuration that would result from `change`.
+    ///
+    /// # Errors
+    ///
+    /// Refuses a change that has no effect or would make the configuration invalid.
     pub fn after(&self, change: &UserChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change(change)?;
@@ -113,8 +140,8 @@ impl ActiveGovernance {
         Ok(next)
     }
 
-    /// Applies a change, and refuses one that would change nothing. The caller checks the result
-    /// with [`Self::check`].
+    /// Applies `change` in place, refusing one that has no effect. The caller must validate the
+    /// result with [`Self::check`].
     pub(super) fn change(&mut self, change: &UserChange) -> Result<(), Refusal> {
         let refuse = |reason: String| Err(Refusal::new(ErrorCode::UserChange, reason));
         match change {
@@ -148,7 +175,8 @@ impl ActiveGovernance {
             }
             UserChange::Invite { user, invitation } => {
                 let user = self.user(*user)?;
-                // Whoever used the earlier invitation knows its secret, so a new one is needed.
+                // The previous invitation's secret is known to the person who redeemed it, so it
+                // can't be reused.
                 if user.invitation == Some(*invitation) {
                     let reason = "this invitation was used before: make one with a new secret";
                     return refuse(reason.to_owned());
@@ -194,7 +222,7 @@ impl ActiveGovernance {
         if self.builds == *builds {
             return refuse("these builds are already admitted");
         }
-        // Users see only the name in most places.
+        // Names must be unique, because most views show the name without the hash.
         if builds.values().collect::<BTreeSet<_>>().len() != builds.len() {
             return refuse("two builds have the same name: give each its own");
         }
@@ -204,7 +232,7 @@ impl ActiveGovernance {
 
     fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
         let refusal = |reason: &str| Refusal::new(ErrorCode::UserChange, reason);
-        // An attacker who has one of the keys has the other one, too.
+        // Both keys must change: an attacker who has one of them has the other too.
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
             return Err(refusal("one of these keys is already in force: both must be new"));
         }
@@ -215,6 +243,7 @@ impl ActiveGovernance {
         Ok(())
     }
 
+    /// Whether `id` belongs to a user or a service account. They share one ID space.
     fn knows(&self, id: UserId) -> bool {
         self.users.contains_key(&id) || self.service_accounts.contains_key(&id)
     }

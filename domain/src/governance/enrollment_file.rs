@@ -1,12 +1,18 @@
-//! The two short texts that users compare when they initialize a log: an enrollment file's fingerprint, and the pin.
+//! The short strings that people compare out of band when they initialize a log.
+//!
+//! An *enrollment file* contains the ID and public keys of a signer or approver, and is checked by
+//! its *fingerprint*. The *pin* ([`LogPin`]) is the genesis hash plus the server's TLS key, which
+//! tell a signer which log and server to trust.
 
 use super::{Enrollment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
-/// The 20-digit fingerprint of a signer's or an approver's enrollment file, in four groups. Users compare it by telephone. To make
-/// another key with the same fingerprint takes about 2^66 tries.
+/// Returns the fingerprint of a signer's or approver's enrollment file: 20 digits in four groups.
+///
+/// Users compare it by phone. Finding another key with the same fingerprint takes about 2^66
+/// attempts.
 pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
     let mut fields = vec![id.to_string()];
     fields.extend(public_keys.iter().map(|key| Bytes(key.to_vec()).to_string()));
@@ -18,7 +24,8 @@ pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
 }
 
 impl Enrollment {
-    /// The fingerprint of this signer's enrollment file. It covers its id and all its keys.
+    /// Returns the fingerprint of this signer's enrollment file, which covers its ID and all its
+    /// keys.
     pub fn fingerprint(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
         if let SignerConnectivity::Connected { witness_key } = &self.link {
@@ -28,7 +35,8 @@ impl Enrollment {
     }
 }
 
-/// The Ed25519 key with which a server or a Lightning gate signs its TLS handshakes. Its text is hexadecimal.
+/// The Ed25519 public key that authenticates a server or Lightning gate in TLS handshakes.
+/// Formatted as lowercase hex.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TlsPublicKey(pub [u8; 32]);
 
@@ -51,11 +59,13 @@ impl FromStr for TlsPublicKey {
 
 as_text!(TlsPublicKey);
 
-/// The log that a signer follows, and the server that may connect to it. Its text is `GENESIS:SERVER`.
+/// Identifies the log that a signer follows and the server that may connect to it. Formatted as
+/// `GENESIS:SERVER`, both in hex.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogPin {
-    /// The leaf of entry 1.
+    /// The genesis hash: the leaf hash of entry 1.
     pub genesis: Digest,
+    /// The server's TLS key.
     pub server: TlsPublicKey,
 }
 

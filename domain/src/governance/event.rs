@@ -1,4 +1,5 @@
-//! The events of the governance configuration. Each names the proposal or the users that allowed it.
+//! The events of the [`Governance`](super::Governance) aggregate. Each records what authorized it:
+//! a quorum's proposal, a security officer, or approvers' signatures.
 
 use super::{
     GenesisSignature, GovernanceConfig, Rollback, RollbackSignature, SignerChange, UserChange,
@@ -8,46 +9,56 @@ use crate::{ProposalId, UserId, event::events, policy::Policy};
 events! {
     GovernanceEvent:
 
-    /// Entry 1 of the log.
+    /// The log was initialized. This is entry 1, the genesis entry.
     pub struct Initialized = "governance.initialized" {
+        /// The initial governance configuration.
         pub governance: Box<GovernanceConfig>,
-        /// Every approver except auto-approvers signs the genesis message, with an Ed25519 or P-256 key. No
-        /// page exists yet that could ask for a passkey.
+        /// A signature of the genesis message from every approver except auto-approvers. Only
+        /// Ed25519 and P-256 keys can sign, because no console exists yet to prompt for a passkey.
         pub signatures: Vec<GenesisSignature>,
     }
 
-    /// A quorum approved another policy, and no officer vetoed it.
+    /// A new policy took effect: a quorum approved it and no security officer vetoed it.
     pub struct PolicyChanged = "governance.policy-changed" {
+        /// The proposal that the quorum approved.
         pub proposal: ProposalId,
-        /// The cooling-off of destinations that this policy adds begins with this entry.
+        /// The new policy. The cooling-off period of the destinations that it adds starts with this
+        /// entry.
         pub policy: Policy,
     }
 
-    /// An officer put a stricter policy in force.
+    /// A security officer put a stricter policy in force, which needs no quorum.
     pub struct PolicyTightened = "governance.policy-tightened" {
+        /// The security officer.
         pub user: UserId,
+        /// The new policy, which allows nothing that the previous one did not.
         pub policy: Policy,
     }
 
-    /// A quorum changed users, service accounts, quorums or witnesses.
+    /// A quorum changed users, service accounts, quorums or the settings of the log.
     pub struct UsersChanged = "governance.users-changed" {
+        /// The proposal that the quorum approved.
         pub proposal: ProposalId,
+        /// The change that took effect.
         pub change: UserChange,
     }
 
     /// A quorum enrolled or retired a signer.
     pub struct SignersChanged = "governance.signers-changed" {
+        /// The proposal that the quorum approved.
         pub proposal: ProposalId,
+        /// The change that took effect.
         pub change: SignerChange,
     }
 
-    /// A quorum let the log continue from an earlier entry, because later ones were lost.
+    /// A quorum rolled the log back to an earlier entry, because later entries were lost.
     ///
-    /// The rollback certificate. `strongroom-signer rollback` reads it as JSON, and the log continues
-    /// with an event that contains the same bytes.
+    /// This struct is also the rollback certificate: `strongroom-signer rollback` reads it as JSON,
+    /// and the log continues with an event that contains the same bytes.
     pub struct LogRolledBack = "governance.log-rolled-back" {
+        /// Where the log continues, and what it abandons.
         pub rollback: Rollback,
-        /// From users who approve policies, as many as a policy needs.
+        /// Signatures from approvers who together meet the quorum for policy changes.
         pub signatures: Vec<RollbackSignature>,
     }
 }

@@ -1,6 +1,8 @@
-//! The initialization of a log. Its first entry has the governance configuration with which it begins: users, keys,
-//! signers and the policy. Every approver except auto-approvers has signed it. Each signer's operator
-//! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
+//! Initialization of a log.
+//!
+//! The first entry, the *genesis entry*, contains the initial [`GovernanceConfig`]: users, keys,
+//! signers and the policy. Every human approver signs it. Each signer's operator pins the entry's
+//! hash, so the initial configuration can't be substituted afterward.
 
 use super::{
     ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Role, User, Witnessing, invalid,
@@ -14,40 +16,53 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// One approver's signature of the initial governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GenesisSignature {
+    /// The approver who signed.
     pub user: UserId,
-    /// The public key.
+    /// The public key of the approval key that they used.
     pub key: Bytes,
-    /// Over [`approval_message::genesis`].
+    /// The signature of [`approval_message::genesis`].
     pub signature: Bytes,
 }
 
-/// Who may do what, from the log's first entry on.
+/// The initial governance configuration, as stored in the genesis entry. [`ActiveGovernance`] is
+/// the current one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GovernanceConfig {
-    /// The protocol version with which the log begins, counted from 1.
+    /// The protocol version that the log starts with. Versions start at 1.
     pub protocol_version: u32,
+    /// The log's unique ID.
     pub log: LogId,
     /// The institution's name for the log.
     pub name: Label,
     /// The Ed25519 public key with which the log signs its checkpoints.
     pub log_key: Bytes,
-    /// The ML-DSA-44 public key with which the log also signs them (FIPS 204), 1312 bytes.
+    /// The ML-DSA-44 public key (FIPS 204, 1312 bytes) with which the log also signs its
+    /// checkpoints.
     pub log_key_ml_dsa_44: Bytes,
+    /// The initial users. Service accounts are enrolled after genesis.
     pub users: Vec<User>,
+    /// The initial signers.
     pub signers: Vec<Enrollment>,
-    /// Whose cosignatures make a checkpoint count, and for how long.
+    /// The outside witnesses that cosign checkpoints, and how long a cosignature stays valid.
     pub witnessing: Witnessing,
+    /// Who must approve governance changes.
     pub quorums: GovernanceQuorums,
+    /// The initial policy, which must have version 1.
     pub policy: Policy,
 }
 
 impl GovernanceConfig {
-    /// Checks that nobody is named twice, that every quorum can be met, and that every key is
-    /// valid.
+    /// Validates the configuration. The policy's own rules are validated by [`Policy::check`].
+    ///
+    /// # Errors
+    ///
+    /// Refuses, among other things, duplicate users or signers, a quorum that can't be met, and
+    /// invalid keys.
     pub fn check(&self) -> Result<(), Refusal> {
         let twice = |what: &str| invalid(format!("a {what} is named twice"));
         if self.protocol_version == 0 {
@@ -75,7 +90,8 @@ impl GovernanceConfig {
 }
 
 impl Initialized {
-    /// Checks that every approver except auto-approvers signed the governance configuration with one of their keys.
+    /// Checks that every approver except auto-approvers signed the configuration with one of their
+    /// approval keys.
     pub(crate) fn check_signatures(&self) -> Result<(), Refusal> {
         let text = approval_message::genesis(&self.governance);
         let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
@@ -98,7 +114,8 @@ impl Initialized {
 
 impl From<&GovernanceConfig> for ActiveGovernance {
     fn from(governance: &GovernanceConfig) -> Self {
-        // Destinations of the first policy needn't cool off, so they count as added in 1970.
+        // The initial policy's destinations have no cooling-off period, so date them at the Unix
+        // epoch.
         let mut since = AllowlistDates::new();
         for destination in &governance.policy.destinations {
             let on_network = since.entry(destination.network).or_default();

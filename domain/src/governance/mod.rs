@@ -1,5 +1,10 @@
-//! The governance configuration: users, roles, keys, signers and the policy in force. Only a quorum can change it,
-//! except that one officer can put a stricter policy in force. It contains no names and no secrets.
+//! The governance aggregate: the users, roles, approval keys, signers, quorums and policy that are
+//! in force.
+//!
+//! The genesis entry sets the initial configuration, and nearly every decision consults the current
+//! one, [`ActiveGovernance`]. Changing it requires a quorum, except that a single security officer
+//! can *tighten* the policy: replace it with one that allows nothing new. It contains no personal
+//! names and no secrets.
 
 mod change;
 mod enrollment_file;
@@ -40,48 +45,63 @@ use std::collections::BTreeMap;
 #[cfg(test)]
 mod tests;
 
+/// The governance aggregate. Empty until the genesis entry is applied.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Governance(Option<ActiveGovernance>);
 
-/// The current content of an initialized governance configuration.
+/// The current governance configuration of an initialized log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveGovernance {
-    /// The protocol version by which the next entry is decided.
+    /// The protocol version whose rules decide the next entry.
     pub protocol_version: u32,
+    /// The log's unique ID, set at genesis.
     pub log: LogId,
     /// The Ed25519 public key with which the log signs its checkpoints.
     pub log_key: Bytes,
-    /// The ML-DSA-44 public key with which it also signs them.
+    /// The ML-DSA-44 public key with which the log also signs its checkpoints.
     pub log_key_ml_dsa_44: Bytes,
+    /// The enrolled users, including auto-approvers.
     pub users: BTreeMap<UserId, User>,
+    /// The enrolled service accounts. Their IDs never collide with those of `users`.
     pub service_accounts: BTreeMap<UserId, ServiceAccount>,
+    /// The enrolled signers. Retired ones are removed.
     pub signers: BTreeMap<SignerId, Enrollment>,
-    /// The SHA-256 and name of each build that signers may run. While it is empty, any build counts.
+    /// The SHA-256 and name of each build that signers may run. If empty, any build is admitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub builds: BTreeMap<Digest, Label>,
+    /// Who must approve governance changes.
     pub quorums: GovernanceQuorums,
+    /// The policy in force, which governs transfers.
     pub policy: Policy,
-    /// When each destination was added to the allowlist. 1970 for those of the genesis entry, because
-    /// they needn't cool off.
+    /// When each destination was added to the allowlist. Those from the genesis entry are dated at
+    /// the Unix epoch, because they have no cooling-off period.
     pub destinations_since: AllowlistDates,
+    /// The outside witnesses that cosign checkpoints, and how long a cosignature stays valid.
     pub witnessing: Witnessing,
-    /// The number in the log's name. Each rollback raises it, and so does each change of the log's keys.
+    /// The number in the log's [origin](Self::origin). Each rollback increases it, and so does each
+    /// change of the log's keys.
     pub rollbacks: u32,
 }
 
+/// A command for the [`Governance`] aggregate. Where a change needs a proposal, the caller has
+/// checked that it was approved.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Installs the initial configuration. Valid only once.
     Initialize(Initialized),
-    /// Puts a policy in force that a quorum approved, and no officer vetoed.
+    /// Enacts a policy that a quorum approved and no security officer vetoed.
     EnactPolicy(PolicyChanged),
-    /// Lets an officer put a stricter policy in force.
+    /// Enacts a stricter policy on one security officer's authority.
     Tighten(PolicyTightened),
+    /// Applies a [`UserChange`].
     ChangeUsers(UsersChanged),
+    /// Enrolls or retires a signer.
     ChangeSigners(SignersChanged),
-    /// Continues from the log's last entry after later entries were lost.
+    /// Continues the log from its last surviving entry, after later entries were lost.
     RollBack {
+        /// The rollback, signed by a quorum.
         certificate: LogRolledBack,
-        /// The log's last entry.
+        /// The log's current last entry, which the certificate must name.
         head: Head,
     },
 }
@@ -92,7 +112,11 @@ impl Governance {
         Self(Some(governance))
     }
 
-    /// Refuses if the log has no governance configuration yet.
+    /// Returns the current configuration.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::GovernanceState`] if the log is not initialized.
     pub fn in_force(&self) -> Result<&ActiveGovernance, Refusal> {
         self.0.as_ref().ok_or_else(|| {
             Refusal::new(ErrorCode::GovernanceState, "this log has no governance configuration yet")
@@ -101,7 +125,12 @@ impl Governance {
 }
 
 impl ActiveGovernance {
-    /// Refuses unless the user has the role.
+    /// Returns the user if they have `role`. Unlike [`Self::may`], this never accepts a service
+    /// account.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::RoleMissing`] if the user is unknown or lacks the role.
     pub fn require_role(&self, user: UserId, role: Role) -> Result<&User, Refusal> {
         self.users.get(&user).filter(|user| user.roles.contains(&role)).ok_or_else(|| {
             Refusal::new(
@@ -111,24 +140,31 @@ impl ActiveGovernance {
         })
     }
 
-    /// Whether a signer with this build may get new work.
+    /// Whether a signer that runs `build` may be given new work.
     pub fn admits(&self, build: Digest) -> bool {
         self.builds.is_empty() || self.builds.contains_key(&build)
     }
 
-    /// The origin of the log's checkpoints (C2SP tlog-checkpoint): `strongroom/<log>`, and after
-    /// a rollback or new keys `strongroom/<log>/<n>`, so that two histories never share a name.
+    /// Returns the origin of the log's checkpoints (C2SP tlog-checkpoint).
+    ///
+    /// It is `strongroom/<log>`, or `strongroom/<log>/<n>` after a rollback or a change of the
+    /// log's keys, so that two histories never share an origin.
     pub fn origin(&self) -> String {
         origin(self.log, self.rollbacks)
     }
 
-    /// The name under which a signer cosigns: `strongroom/<log>/signer/<signer>`.
+    /// Returns the key name under which a signer cosigns checkpoints:
+    /// `strongroom/<log>/signer/<signer>`.
     pub fn witness_name(&self, signer: SignerId) -> String {
         format!("{}/signer/{signer}", origin(self.log, 0))
     }
 
-    /// Checks that a policy is valid, has the next version, and can be applied with the current
-    /// users.
+    /// Checks that `policy` can succeed the current one.
+    ///
+    /// # Errors
+    ///
+    /// Refuses a policy that is invalid, does not have the next version, drops or redefines a
+    /// token, or requires approvers or observers that are not enrolled.
     pub fn check_next_policy(&self, policy: &Policy) -> Result<(), Refusal> {
         policy.check()?;
         if Some(policy.version) != self.policy.version.checked_add(1) {
@@ -142,13 +178,15 @@ impl ActiveGovernance {
         next.check_observers(self)
     }
 
+    /// Checks that `policy` is a valid successor that allows nothing new.
     fn check_tighter(&self, policy: &Policy) -> Result<(), Refusal> {
         self.check_next_policy(policy)?;
         let looser = |refusal: Refusal| Refusal::new(ErrorCode::PolicyTightens, refusal.reason);
         policy.tightens(&self.policy).map_err(looser)
     }
 
-    /// Destinations that are new on the allowlist, or have other functions than before, count as added at `at`.
+    /// Installs `policy`. Destinations that are new to the allowlist, or whose permitted contract
+    /// functions changed, are dated `at`, which starts their cooling-off period.
     fn put_in_force(&mut self, policy: &Policy, at: Timestamp) {
         let mut since = AllowlistDates::new();
         for destination in &policy.destinations {
@@ -209,12 +247,12 @@ impl Aggregate for Governance {
                 Ok(vec![tightened.into()])
             }
             (Some(governance), Command::ChangeUsers(changed)) => {
-                // Computing the next governance configuration checks the change. The result is dropped, because `evolve` applies it.
+                // Build the next configuration only to validate the change. `evolve` applies it.
                 governance.after(&changed.change)?;
                 Ok(vec![changed.into()])
             }
             (Some(governance), Command::ChangeSigners(changed)) => {
-                // This too only checks the change.
+                // As above, this only validates.
                 governance.after_signers(&changed.change)?;
                 Ok(vec![changed.into()])
             }

@@ -1,16 +1,18 @@
 //! Protocol versions of the log.
 //!
-//! Signers and auditors re-run `decide` on every entry, so all of them must apply the same rules to it. A release with
-//! new rules therefore uses them only after a quorum has approved the next protocol version. Protocol version 1 may still change in
-//! place until release 1.0; after that, release N.0 introduces protocol version N. See `docs/develop/protocol-versions.md`.
+//! Signers and auditors re-run `decide` on every entry, so all of them must apply the same rules to
+//! it. A release with new rules therefore uses them only after a quorum has approved the next
+//! protocol version. Version 1 may still change in place until release 1.0; after that, release N.0
+//! introduces version N. See `docs/develop/protocol-versions.md`.
 
 use super::{ActiveGovernance, GovernanceEvent, UserChange};
 use crate::{ErrorCode, Event, Refusal, Stream};
 
-/// The newest protocol version that this program knows, with which it also initializes new logs. It knows all earlier ones.
+/// The newest protocol version that this build supports, and the one that new logs start with. All
+/// earlier versions are supported too.
 pub const NEWEST_PROTOCOL_VERSION: u32 = 1;
 
-/// A protocol version whose rules this program doesn't have.
+/// The log requires a protocol version that this build does not support.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "protocol version {0} of the log needs release {0}.0 or newer, and this program knows only protocol versions up to {NEWEST_PROTOCOL_VERSION}"
@@ -23,8 +25,10 @@ impl From<UnknownProtocolVersion> for Refusal {
     }
 }
 
-/// Fails if these events begin a protocol version that this program doesn't know. A proposal for one passes, so that older
-/// programs can be installed again until the quorum has approved it.
+/// Fails if `events` activate a protocol version that this build does not support.
+///
+/// Merely proposing such a version passes, so that operators can downgrade to an older build until
+/// the quorum has approved it.
 pub(crate) fn check_protocol_version_is_known(
     events: &[(Stream, Event)],
 ) -> Result<(), UnknownProtocolVersion> {
@@ -36,6 +40,7 @@ pub(crate) fn check_protocol_version_is_known(
     }
 }
 
+/// Returns the protocol version that `event` activates, if any.
 fn protocol_version_begun_by(event: &Event) -> Option<u32> {
     if let Event::Governance(GovernanceEvent::Initialized(initialized)) = event {
         Some(initialized.governance.protocol_version)
@@ -49,7 +54,8 @@ fn protocol_version_begun_by(event: &Event) -> Option<u32> {
 }
 
 impl ActiveGovernance {
-    /// Protocol versions only go up, so that nobody can bring back a rule that had a fault.
+    /// Upgrades the protocol version. Downgrades are refused, so that an attacker can't reinstate a
+    /// rule that had a bug.
     pub(super) fn change_protocol_version(&mut self, protocol_version: u32) -> Result<(), Refusal> {
         if protocol_version <= self.protocol_version {
             let reason = format!(

@@ -1,35 +1,41 @@
-//! Who must approve changes to the institution itself. The policy says who approves payments.
+//! The quorums that approve governance and other administrative proposals. Quorums for transfers
+//! come from the policy instead.
+//!
+//! A quorum is a list of [`Requirement`]s, each a number of approvals from one group of approvers.
 
 use crate::policy::Requirement;
 use serde::{Deserialize, Serialize};
 
-/// The approvals that each kind of change needs. Distinct users must meet all requirements of a
-/// list.
+/// The approvals that each kind of change requires. Every requirement in a list must be met, and
+/// each user counts toward only one of them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GovernanceQuorums {
-    /// For a new policy, for crediting a client with a discrepancy that no transaction explains, and
-    /// for proofs of reserves. Needs no fewer approvals than the policy's strictest rule.
+    /// Approves a new policy, crediting a client with a discrepancy that no transaction explains,
+    /// and proofs of reserves. Must require at least as many approvals as the policy's strictest
+    /// rule.
     pub policy: Vec<Requirement>,
-    /// For changes of users, service accounts, signers, witnesses, rights and quorums.
+    /// Approves changes to users, service accounts, signers, witnesses, roles and quorums.
     pub users: Vec<Requirement>,
-    /// For key ceremonies, changes of key shares, wallet rotations, and other labels of wallets and signers.
+    /// Approves key ceremonies, share refreshes and reshares, key rotations, and relabeling of
+    /// wallets and signers.
     pub keys: Vec<Requirement>,
-    /// For releasing what an officer stopped: freezes, quarantined keys and signers. Also for
-    /// abandoning a transfer that has no quorum of its own.
+    /// Approves lifting freezes and releasing quarantined keys and signers. Also approves canceling
+    /// a transfer on chain if it has no quorum of its own.
     pub release: Vec<Requirement>,
-    /// For clearing a transfer or deposit by hand. If it is empty, nobody can.
+    /// Approves manually clearing a transfer or deposit. If empty, manual clearing is disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compliance: Vec<Requirement>,
-    /// How long every officer can veto a new policy before it is in force, in seconds.
+    /// The veto period in seconds: how long an approved policy waits before it takes effect, so
+    /// that any security officer can veto it.
     pub policy_delay_s: u64,
 }
 
-/// 30 days, in seconds.
+/// The upper bound on [`GovernanceQuorums::policy_delay_s`]: 30 days.
 pub(super) const MAX_DELAY_S: u64 = 30 * 86_400;
 
 impl GovernanceQuorums {
-    /// Every list that somebody must meet, and its name in refusals.
+    /// Returns every quorum that must be satisfiable, with its name for use in refusals.
     pub(super) fn lists(&self) -> Vec<(&'static str, &Vec<Requirement>)> {
         let mut lists = vec![
             ("the policy", &self.policy),

@@ -1,4 +1,9 @@
-//! Checks that users, service accounts, quorums and policy fit together.
+//! Authorization queries on the governance configuration, and the consistency checks that run at
+//! genesis and before every change to it.
+//!
+//! Roles determine what a user or service account may do, and groups determine which quorums an
+//! approver counts toward. An *auto-approver* is software enrolled as an approver. An *observer* is
+//! a service account that attests on-chain facts from its own nodes.
 
 use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
 use crate::{
@@ -10,17 +15,19 @@ use crate::{
 use std::collections::BTreeSet;
 
 impl ActiveGovernance {
-    /// The approvers of each group who have an approval key.
+    /// Returns the members of each group who can vote: approvers with at least one approval key.
     pub fn groups(&self) -> Groups {
         self.groups_of(User::can_approve)
     }
 
-    /// The same without auto-approvers, which decide only about transfers and book transfers.
+    /// Like [`Self::groups`], but without auto-approvers, which vote only on transfers and book
+    /// transfers.
     pub fn groups_without_auto_approvers(&self) -> Groups {
         self.groups_of(|user| user.can_approve() && !user.auto_approver)
     }
 
-    /// The users who meet requirements of the [`GovernanceQuorums`](super::GovernanceQuorums).
+    /// Resolves a requirement list from [`GovernanceQuorums`](super::GovernanceQuorums) to the
+    /// human approvers who can currently meet it.
     pub fn quorums(&self, requirements: &[Requirement]) -> Quorums {
         Quorums::resolve(requirements, &self.groups_without_auto_approvers())
     }
@@ -43,13 +50,17 @@ impl ActiveGovernance {
         self.users.get(&user).is_some_and(User::can_approve)
     }
 
-    /// Whether a vote that `user` signed with `key` still counts: they are still an approver,
-    /// and the key is still theirs.
+    /// Whether a vote that `user` signed with `key` still counts: they are still an approver, and
+    /// the key is still theirs.
     pub fn counts(&self, user: UserId, key: &Bytes) -> bool {
         self.require_role(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
     }
 
-    /// Refuses unless the user or service account has one of these roles.
+    /// Checks that the user or service account has at least one of `roles`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::RoleMissing`] if it has none of them or is unknown.
     pub fn may(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
         let user_roles = self.users.get(&id).map(|user| &user.roles);
         let own_roles = user_roles.or_else(|| {
@@ -63,13 +74,18 @@ impl ActiveGovernance {
         ErrorCode::RoleMissing.refuse(reason)
     }
 
-    /// Refuses unless the user or service account may ask a quorum about `subject`.
+    /// Checks that the user or service account may open a proposal about `subject`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::RoleMissing`] if it lacks the initiator roles for this kind of proposal.
     pub fn may_ask(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
-        // The server asks only for refills of wallets that run low.
+        // The only transfers that the server proposes are refills of wallets that run low.
         if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());
         }
-        // Officers create their passkeys at the compliance server. The quorum for users still decides about them.
+        // Compliance officers create their passkeys on the compliance server, so it may propose
+        // adding them. The `users` quorum must still approve.
         if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
             return Ok(());
         }
@@ -84,8 +100,13 @@ impl ActiveGovernance {
         )
     }
 
-    /// Checks that everyone's roles are compatible, that each key is valid and belongs to one
-    /// user, and that every quorum can be met, even if its initiator belongs to the group.
+    /// Checks that users, service accounts, quorums and the policy are consistent.
+    ///
+    /// # Errors
+    ///
+    /// Refuses incompatible roles, an invalid or shared key, a quorum that can't be met (also when
+    /// its initiator is one of its approvers), and a rule that lets auto-approvers alone approve an
+    /// unlimited amount.
     pub fn check(&self) -> Result<(), Refusal> {
         for user in self.users.values() {
             user.check()?;
@@ -106,14 +127,17 @@ impl ActiveGovernance {
         self.check_auto_approvers(&groups)
     }
 
-    /// How many more observers must be enrolled before every rule of the policy can be met. Only the first policy can
-    /// cause this, because service accounts are enrolled after genesis. Until then, what those rules cover waits.
+    /// Returns how many more observers must be enrolled before every policy rule can be met.
+    ///
+    /// Only the initial policy can cause a deficit, because service accounts are enrolled after
+    /// genesis. Until then, whatever those rules cover is blocked.
     pub fn observers_to_enroll(&self) -> usize {
         let required = self.policy.observer_rules().map(|(_, count)| usize::from(count)).max();
         required.unwrap_or_default().saturating_sub(self.observers().count())
     }
 
-    /// Refuses a change from `previous` after which more observers are lacking, because deposits would wait for them.
+    /// Refuses a change from `previous` that increases the observer deficit, because deposits would
+    /// be blocked.
     pub(super) fn check_observers(&self, previous: &Self) -> Result<(), Refusal> {
         let enrolled = self.observers().count();
         let allowed = enrolled.saturating_add(previous.observers_to_enroll());
@@ -129,8 +153,8 @@ impl ActiveGovernance {
         ErrorCode::QuorumUnmeetable.refuse(reason)
     }
 
-    /// Refuses a rule whose approvals auto-approvers alone could give, unless a limit over time says how
-    /// much they can pay at most.
+    /// Refuses a rule that auto-approvers alone could satisfy, unless a velocity limit bounds how
+    /// much they can pay out.
     fn check_auto_approvers(&self, groups: &Groups) -> Result<(), Refusal> {
         let auto_approvers: BTreeSet<_> =
             self.users.keys().copied().filter(|id| self.is_auto_approver(*id)).collect();
@@ -155,7 +179,7 @@ impl ActiveGovernance {
         let mut seen: BTreeSet<_> = log_and_signers.chain(witnesses).collect();
         let service_accounts =
             self.service_accounts.values().map(|service_account| &service_account.key);
-        // One key for two users would let one of them count twice.
+        // A key shared by two users would let one of them vote twice.
         match users.map(ApprovalKey::public).chain(service_accounts).find(|key| !seen.insert(key)) {
             Some(key) => {
                 ErrorCode::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
@@ -164,6 +188,9 @@ impl ActiveGovernance {
         }
     }
 
+    /// Checks that an administrator remains, that the veto period is within bounds, that every
+    /// governance quorum can be met, and that changing the policy takes at least as many approvals
+    /// as any one rule.
     fn check_quorums(&self) -> Result<(), Refusal> {
         let quorums = &self.quorums;
         let is_administrator = |user: &User| user.roles.contains(&Role::Administrator);
@@ -194,8 +221,8 @@ impl ActiveGovernance {
         Ok(())
     }
 
-    /// Refuses requirements that can't be met. A policy rule may ask for a single approval, because
-    /// other rules ask for more.
+    /// Refuses requirements that `groups` can't meet, including when one member is the initiator
+    /// and can't vote. A policy rule may require just one approval, because other rules add to it.
     fn check_meetable(
         &self,
         what: &str,

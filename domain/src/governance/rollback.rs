@@ -1,6 +1,8 @@
-//! Lets a log continue from an earlier entry if all later ones are lost everywhere. Signers that
-//! have read a lost entry accept no other in its place until those who approve policies have signed
-//! a certificate. The log gets a new name, so that checkpoints of its two histories can't be
+//! Rollback: continuing the log from an earlier entry after all copies of the later ones are lost.
+//!
+//! A signer that has seen a lost entry rejects any replacement for it until the policy quorum has
+//! signed a rollback certificate ([`LogRolledBack`]), which this module verifies. The log also gets
+//! a new origin (its name in checkpoints), so that checkpoints of the two histories can't be
 //! confused.
 
 use super::{ActiveGovernance, LogRolledBack, Role};
@@ -10,39 +12,47 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Where a log continues, and what it gives up.
+/// The content of a rollback certificate: where the log continues, and what it abandons.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rollback {
+    /// The log to roll back.
     pub log: LogId,
-    /// Greater than that of every earlier rollback, including those that are given up, because
-    /// the log's new name contains it.
+    /// The number in the log's new origin. It must exceed that of every earlier rollback, including
+    /// any among the abandoned entries.
     pub number: u32,
-    /// The last entry that anybody has of those that are given up.
+    /// The last abandoned entry that any party is known to have seen.
     pub abandoned: Head,
-    /// The last entry that remains. The rollback follows it.
+    /// The last surviving entry. The rollback entry directly follows it.
     pub from: Head,
 }
 
+/// One approver's signature on a rollback certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollbackSignature {
+    /// The approver who signed.
     pub user: UserId,
-    /// The public key.
+    /// The public key of the approval key that they used.
     pub key: Bytes,
-    /// Over [`approval_message::rollback`] for this user.
+    /// The signature of [`approval_message::rollback`] for this user.
     pub signature: Bytes,
 }
 
 impl LogRolledBack {
-    /// Checks that the governance configuration lets the log continue from `head`.
+    /// Verifies that this certificate authorizes the log to continue from `head`.
+    ///
+    /// # Errors
+    ///
+    /// Refuses a certificate that names another log or head, has a stale number, abandons no entry,
+    /// or lacks valid signatures from the policy quorum.
     pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
         let Rollback { log, number, abandoned, from } = &self.rollback;
         let refuse = |reason: String| ErrorCode::LogRollback.refuse(reason);
         if *log != governance.log {
             return refuse(format!("the certificate is for log {log}, this is {}", governance.log));
         }
-        // The number can skip some, because entries that are given up can contain rollbacks.
+        // Gaps are allowed, because the abandoned entries may themselves contain rollbacks.
         if *number <= governance.rollbacks {
             let last = governance.rollbacks;
             return refuse(format!(
@@ -63,7 +73,7 @@ impl LogRolledBack {
     }
 
     fn check_signatures(&self, governance: &ActiveGovernance) -> Result<(), Refusal> {
-        // No quorum is stricter than the one for policies.
+        // Rollbacks use the policy quorum, because it is the strictest.
         let quorums = governance.quorums(&governance.quorums.policy);
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {

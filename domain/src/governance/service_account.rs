@@ -1,57 +1,66 @@
-//! A service account that sends requests to the API and signs them (RFC 9421). It never approves anything:
-//! auto-approvers that do are enrolled as users. The compliance server is a service account too, and also signs
-//! what it writes to the log.
+//! Service accounts: non-human API callers that sign their requests (RFC 9421).
+//!
+//! A service account never votes; software that does is enrolled as an auto-approver user. The
+//! compliance server and observers are service accounts that also sign what they submit to the log,
+//! with a [`ServiceAccountSignature`].
 
 use super::{ActiveGovernance, Role, invalid};
 use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, approval_message, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
-/// A service account and its rights. Only the server enforces `expires_at`, because the log proves who
-/// approved something, not who asked for it.
+/// An enrolled service account and its permissions.
+///
+/// Only the server enforces `expires_at`, because the log proves who approved an action, not who
+/// requested it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccount {
-    /// A random id.
+    /// A random ID, from the same ID space as users.
     pub id: UserId,
     /// The Ed25519 public key with which it signs requests.
     pub key: Bytes,
-    /// Only initiator, viewer, auditor, compliance and observer.
+    /// A non-empty subset of initiator, viewer, auditor, compliance and observer. An observer can't
+    /// also be an initiator.
     pub roles: BTreeSet<Role>,
-    /// The operations that it may call. If empty, all that its roles allow.
+    /// The API operations that it may call. If empty, all that its roles allow.
     pub scopes: BTreeSet<Label>,
     /// The CIDR blocks from which it may connect. If empty, it may connect from anywhere.
     pub networks: Vec<String>,
+    /// When the server stops accepting its requests.
     pub expires_at: Timestamp,
 }
 
-/// Proves that a service account vouches for what an event says.
+/// A service account's signature of an event's content, which every reader of the log can verify.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccountSignature {
+    /// The service account that signed.
     pub service_account: UserId,
     /// When it signed, by its own clock.
     pub at: Timestamp,
-    /// Ed25519 by the service account's key, over a text that names the event's content.
+    /// The Ed25519 signature, by the service account's key, of a message that describes the event's
+    /// content.
     pub signature: Bytes,
 }
 
 impl ActiveGovernance {
-    /// A compliance server is a service account with the role compliance.
+    /// Returns the service account `id` if it is a compliance server, that is, if it has the
+    /// compliance role.
     pub(crate) fn compliance_server(&self, id: UserId) -> Option<&ServiceAccount> {
         self.service_accounts
             .get(&id)
             .filter(|service_account| service_account.roles.contains(&Role::Compliance))
     }
 
-    /// The service accounts with the role observer.
+    /// Returns the service accounts that have the observer role.
     pub fn observers(&self) -> impl Iterator<Item = &ServiceAccount> {
         self.service_accounts
             .values()
             .filter(|service_account| service_account.roles.contains(&Role::Observer))
     }
 
-    /// Checks that a compliance server signed this text.
+    /// Verifies that an enrolled compliance server signed `text`.
     pub(crate) fn check_compliance(
         &self,
         signed: &ServiceAccountSignature,
@@ -72,6 +81,7 @@ impl ActiveGovernance {
 }
 
 impl ServiceAccount {
+    /// Validates the roles, key, scopes and CIDR blocks.
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let id = self.id;
         let is_allowed = |role: &Role| {
@@ -112,7 +122,7 @@ impl ServiceAccount {
     }
 }
 
-/// Whether this is a CIDR block in its only spelling, with no bit set behind the prefix.
+/// Whether `block` is a CIDR block in canonical form, with no host bits set.
 fn is_cidr_block(block: &str) -> bool {
     let Some((address, prefix)) = block.split_once('/') else { return false };
     let (Ok(ip), Ok(length)) = (address.parse::<IpAddr>(), prefix.parse::<u32>()) else {

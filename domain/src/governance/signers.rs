@@ -1,20 +1,28 @@
-//! Signers, and how they get the log. A quorum enrolls and retires them after genesis. The caller
-//! checks that a retired signer holds no key.
+//! The enrollment of signers, the processes that hold keys, in the governance configuration.
+//!
+//! A signer is either *connected*, in which case it also cosigns the log's checkpoints as a
+//! witness, or *offline* (air-gapped). After genesis, a quorum enrolls and retires signers. The
+//! caller must check that a signer holds no key before retiring it.
 
 use super::{ActiveGovernance, invalid};
 use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
+/// A change to the set of enrolled signers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum SignerChange {
-    /// The signer may hold keys. If it is connected, it cosigns the log.
+    /// Enrolls a signer, which may then hold keys. A connected signer also becomes a witness.
     Enroll(Enrollment),
-    /// The signer holds no key, and no longer cosigns.
-    Retire { signer: SignerId },
+    /// Removes a signer that holds no key. It stops being a witness.
+    Retire {
+    /// The signer to remove.
+    signer: SignerId,
+    },
 }
 
 impl SignerChange {
+    /// Returns the kebab-case name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Enroll(_) => "enroll-signer",
@@ -22,6 +30,7 @@ impl SignerChange {
         }
     }
 
+    /// Returns the signer that is enrolled or retired.
     pub const fn signer(&self) -> SignerId {
         match self {
             Self::Enroll(enrollment) => enrollment.id,
@@ -30,36 +39,39 @@ impl SignerChange {
     }
 }
 
-/// A signer's public keys.
+/// A signer's identity and public keys, as recorded in the governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "EnrollmentJson", into = "EnrollmentJson")]
 pub struct Enrollment {
+    /// The signer's ID, which is never reused.
     pub id: SignerId,
-    /// Ed25519. Signs its statements and its TLS handshakes.
+    /// The Ed25519 public key that verifies the signer's messages and TLS handshakes.
     pub identity_key: Bytes,
-    /// X25519. Other signers encrypt ceremony messages to it.
+    /// The X25519 public key to which other signers encrypt their private ceremony messages.
     pub sealing_key: Bytes,
+    /// Whether the signer is connected or air-gapped.
     pub link: SignerConnectivity,
-    /// What users call it at first.
+    /// The signer's initial label. Later changes are in [`crate::labels`].
     pub label: Option<Label>,
-    /// What it ran when it wrote its enrollment file. This counts until its first signed report or offline session.
+    /// The build that it ran when it wrote its enrollment file. This applies until its first signed
+    /// build report or offline session.
     pub running: Option<SignerBuild>,
 }
 
-/// How a signer gets the log and gives its responses. It never changes, because ids and keys are never
-/// enrolled again.
+/// How a signer receives the log and returns its responses. This never changes, because an ID or
+/// key is never enrolled a second time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SignerConnectivity {
     /// Over a network. The signer is also a witness of the log.
     Connected {
-        /// Ed25519. Cosigns checkpoints, and signs nothing else.
+        /// The Ed25519 public key that cosigns checkpoints, and nothing else.
         witness_key: Bytes,
     },
-    /// Custodians carry the log to it, and its responses back. It has no network.
+    /// Air-gapped: custodians carry the log to the signer, and its responses back.
     Offline,
 }
 
-/// An enrollment in an event. An offline signer has no witness key.
+/// The serialized form of [`Enrollment`]. A missing `witness_key` marks an offline signer.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EnrollmentJson {
@@ -75,7 +87,7 @@ struct EnrollmentJson {
 }
 
 impl SignerConnectivity {
-    /// Only a connected signer has a witness key.
+    /// Returns `Connected` if there is a witness key, and `Offline` otherwise.
     pub fn new(witness_key: Option<Bytes>) -> Self {
         witness_key.map_or(Self::Offline, |witness_key| Self::Connected { witness_key })
     }
@@ -101,7 +113,8 @@ impl From<Enrollment> for EnrollmentJson {
 }
 
 impl Enrollment {
-    /// `None` if the signer is offline, because only connected signers are witnesses.
+    /// Returns the key that cosigns checkpoints, or `None` for an offline signer, which is not a
+    /// witness.
     pub const fn witness_key(&self) -> Option<&Bytes> {
         match &self.link {
             SignerConnectivity::Connected { witness_key } => Some(witness_key),
@@ -109,18 +122,20 @@ impl Enrollment {
         }
     }
 
+    /// Whether the signer is air-gapped.
     pub const fn is_offline(&self) -> bool {
         matches!(self.link, SignerConnectivity::Offline)
     }
 }
 
 impl ActiveGovernance {
-    /// Whether this is an enrolled signer that is air-gapped.
+    /// Whether `signer` is enrolled and air-gapped.
     pub fn is_offline(&self, signer: SignerId) -> bool {
         self.signers.get(&signer).is_some_and(Enrollment::is_offline)
     }
 
-    /// The governance configuration after `change`. Refuses a change that would make it invalid.
+    /// Returns the configuration that would result from `change`, or refuses if it would be
+    /// invalid.
     pub(crate) fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;
@@ -138,7 +153,7 @@ impl ActiveGovernance {
         Ok(next)
     }
 
-    /// Applies a change, and refuses one that would change nothing.
+    /// Applies `change` in place, refusing one that has no effect. Does not validate the result.
     pub(super) fn change_signers(&mut self, change: &SignerChange) -> Result<(), Refusal> {
         match change {
             SignerChange::Enroll(enrollment) => {

@@ -1,6 +1,9 @@
-//! A user's roles, groups and keys. Roles say what somebody may do, and groups for which quorums
-//! an approver counts. An auto-approver is enrolled as a user too, because its
-//! votes are signed and counted like a human's.
+//! Users in the governance configuration, with their roles, groups and approval keys.
+//!
+//! Roles determine what a user may do, and groups determine which quorums an approver counts
+//! toward. An *approval key* signs votes, and is separate from sign-in credentials. An
+//! *auto-approver* is software that is enrolled as a user, because its votes are signed and counted
+//! like a human's.
 
 use super::invalid;
 use crate::{
@@ -10,35 +13,39 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A user, known by a random id. The log contains no names.
+/// An enrolled user: a human or an auto-approver.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct User {
+    /// A random ID. The log contains no personal names.
     pub id: UserId,
+    /// What the user may do. Never empty.
     pub roles: BTreeSet<Role>,
     /// The groups for which this user's approvals count.
     pub groups: BTreeSet<Label>,
+    /// The keys that the user signs with. Only approvers and compliance officers have any.
     pub approval_keys: Vec<ApprovalKey>,
-    /// SHA-256 of a one-time secret. Whoever knows the secret may enroll this user's first sign-in
+    /// The SHA-256 of a one-time secret, whose holder may enroll this user's first sign-in
     /// credential.
     pub invitation: Option<Digest>,
-    /// Whether it is an auto-approver, not a human being. It can only approve and reject transfers.
+    /// Whether this is an auto-approver, which can only vote on transfers and book transfers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auto_approver: bool,
 }
 
 impl User {
-    /// Their key with these public bytes.
+    /// Returns the user's approval key with this public key, if any.
     pub fn approval_key(&self, public: &Bytes) -> Option<&ApprovalKey> {
         self.approval_keys.iter().find(|key| key.public() == public)
     }
 
-    /// Whether they are an approver with an approval key.
+    /// Whether the user is an approver and has an approval key.
     pub(super) fn can_approve(&self) -> bool {
         self.roles.contains(&Role::Approver) && !self.approval_keys.is_empty()
     }
 
-    /// Checks that the roles are compatible, and that every key is valid.
+    /// Checks that the user's roles, groups and keys are valid and compatible (separation of
+    /// duties).
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let Self { id, roles, groups, approval_keys, invitation: _, auto_approver } = self;
         if roles.is_empty() {
@@ -87,27 +94,31 @@ impl User {
 }
 
 named_enum! {
+    /// A set of permissions granted to a user or service account.
     pub enum Role {
-        /// Sees everything about funds, and changes nothing.
+        /// Has read-only access to everything about funds.
         Viewer = "viewer",
-        /// Asks for transfers, key ceremonies and changes.
+        /// Requests transfers, key ceremonies and changes.
         Initiator = "initiator",
-        /// Votes on proposals for the groups that a quorum names.
+        /// Votes on proposals whose quorum includes one of the user's groups.
         Approver = "approver",
-        /// Stops things at once: freezes, vetoes, tightens the policy, and quarantines. Can't release
-        /// anything.
+        /// A security officer. Can single-handedly freeze, veto, tighten the policy and quarantine,
+        /// but can't release anything.
         Officer = "officer",
-        /// Asks for key ceremonies and takes part in them.
+        /// Requests key ceremonies and takes part in them.
         KeyCustodian = "key-custodian",
-        /// Decides what compliance checks leave open, and proposes policies.
+        /// A compliance officer, who decides screening checks that need manual review and proposes
+        /// policies. On a service account, marks a compliance server.
         Compliance = "compliance",
-        /// Reads everything, and changes nothing.
+        /// Has read-only access to everything.
         Auditor = "auditor",
-        /// Reads what a supervisor may read, and changes nothing.
+        /// Has read-only access to what a supervisory authority may see.
         Regulator = "regulator",
-        /// Runs the system, and has no say over funds.
+        /// Operates the system and has no control over funds. Combines only with viewer and
+        /// auditor.
         Administrator = "administrator",
-        /// Compares the log with chain nodes of its own, and signs what is true. Only for service accounts.
+        /// Compares the log with its own chain nodes and attests the facts that match. Only for
+        /// service accounts.
         Observer = "observer",
     }
 }

@@ -1,7 +1,12 @@
-//! Witnesses keep the server from showing two histories of the log, or from hiding its newest
-//! entries. Each cosigns only checkpoints that continue what it saw before, and signers use a key
-//! only if enough witnesses have cosigned recently. The governance configuration names them. How many are enough
-//! depends on the key.
+//! The log's witnesses, and how many of their cosignatures a checkpoint needs.
+//!
+//! A *checkpoint* is the signed size and root hash of the log's Merkle tree. A *witness* cosigns
+//! only checkpoints that are consistent with those it saw before, and signers use a key only if
+//! enough witnesses have cosigned recently. This stops the server from equivocating (showing two
+//! histories) or hiding the newest entries.
+//!
+//! The witnesses are the connected signers, plus the *outside witnesses* named in the governance
+//! configuration. The number required depends on the key.
 
 use super::{ActiveGovernance, Enrollment, invalid, origin};
 use crate::{Bytes, Refusal, approval_message, text::named_enum};
@@ -9,22 +14,25 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
 
-/// The length of a public key, in bytes (FIPS 204, table 2).
+/// The length of an ML-DSA-44 public key in bytes (FIPS 204, table 2).
 pub const ML_DSA_44_KEY_BYTES: usize = 1312;
 /// A signed note has room for this many cosignatures beside the log's two signatures.
 const MAX_WITNESSES: usize = 62;
 const MAX_NAME_BYTES: usize = 255;
-/// The least [`Witnessing::max_age_s`]. With less, one slow witness would stop payments.
+/// The lower bound on [`Witnessing::max_age_s`]. Below it, one slow witness would stop payments.
 const LOWEST_MAX_AGE_S: u64 = 60;
-/// The greatest [`Witnessing::max_age_s`]. With more, the server could hide a freeze for too long.
+/// The upper bound on [`Witnessing::max_age_s`]. Above it, the server could hide a freeze for too
+/// long.
 const HIGHEST_MAX_AGE_S: u64 = 3_600;
 
+/// The witness settings of the governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Witnessing {
-    /// In seconds. Signers use a key only if enough cosignatures are younger than this, so the
-    /// server can't hide a freeze in the log for longer.
+    /// The maximum age of a cosignature, in seconds. Signers use a key only if enough cosignatures
+    /// are this fresh, which bounds how long the server can hide a freeze from them.
     pub max_age_s: u64,
+    /// The witnesses in addition to the connected signers.
     pub outside: Vec<OutsideWitness>,
 }
 
@@ -34,7 +42,9 @@ pub struct Witnessing {
 pub struct OutsideWitness {
     /// The name of its key in signed notes (C2SP signed-note).
     pub name: String,
+    /// The algorithm of its cosignatures.
     pub algorithm: WitnessAlgorithm,
+    /// Its public key for that algorithm.
     pub key: Bytes,
 }
 
@@ -48,26 +58,26 @@ named_enum! {
     }
 }
 
-/// The cosignatures that keys of connected signers need.
+/// The cosignature requirement for a key of a given threshold that connected signers hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub struct Cosignatures {
-    /// How many signers use such a key together.
+    /// The key's signing threshold.
     pub threshold: u16,
     /// How many witnesses must cosign.
     pub needed: usize,
-    /// How many witnesses may be unavailable.
+    /// How many witnesses can be unavailable without blocking the key.
     pub spare: usize,
 }
 
 impl Witnessing {
-    /// The Ed25519 keys of outside witnesses.
+    /// Returns the keys of the outside witnesses that use Ed25519.
     pub(super) fn ed25519(&self) -> impl Iterator<Item = &Bytes> {
         let is_ed25519 = |witness: &&OutsideWitness| witness.algorithm == WitnessAlgorithm::Ed25519;
         self.outside.iter().filter(is_ed25519).map(|witness| &witness.key)
     }
 
-    /// Checks the number of witnesses, their names and their keys. `reserved` is the beginning of
-    /// the log's own names.
+    /// Validates the maximum age, the number of witnesses, and their names and keys. `signers` is
+    /// the number of connected signers, and `reserved` is the prefix of the log's own key names.
     fn check(&self, signers: usize, reserved: &str) -> Result<(), Refusal> {
         if !(LOWEST_MAX_AGE_S..=HIGHEST_MAX_AGE_S).contains(&self.max_age_s) {
             return invalid(format!(
@@ -117,43 +127,46 @@ impl ActiveGovernance {
         self.signers.values().filter(|signer| !signer.is_offline())
     }
 
-    /// The number of witnesses: the connected signers, and the outside ones.
+    /// Returns the number of witnesses: connected signers plus outside witnesses.
     pub fn witnesses(&self) -> usize {
         self.connected().count().saturating_add(self.witnessing.outside.len())
     }
 
-    /// How many cosignatures a checkpoint needs, so that any two checkpoints have at least `overlap`
-    /// witnesses in common: half of both numbers together, rounded up. Two different histories can
-    /// then only both get as many if so many witnesses are malicious. [`crate::State::overlap`]
-    /// returns it for a key. What needs no key passes 1, which gives more than half of the
-    /// witnesses.
+    /// Returns how many cosignatures a checkpoint needs so that any two such checkpoints have at
+    /// least `overlap` witnesses in common: `(witnesses + overlap) / 2`, rounded up.
+    ///
+    /// Two conflicting histories can then both be witnessed only if `overlap` witnesses are
+    /// malicious. [`crate::State::overlap`] returns the overlap for a key. Operations that use no
+    /// key pass 1, which gives a strict majority.
     pub fn cosignatures(&self, overlap: u16) -> usize {
         self.witnesses().saturating_add(overlap.into()).div_ceil(2)
     }
 
-    /// How many cosignatures a published checkpoint needs, and so every receipt: more than half of the witnesses, and
-    /// more than there are outside ones.
+    /// Returns how many cosignatures a published checkpoint, and therefore every receipt, needs: a
+    /// majority of the witnesses, and more than the number of outside witnesses.
     ///
-    /// Outside witnesses only check that the log grows, so at least one cosigner must be a signer, which has checked
-    /// every entry. A log without connected signers can't offer that.
+    /// Outside witnesses verify only that the log is append-only, so at least one cosigner must be
+    /// a signer, which has verified every entry. A log without connected signers can't offer that,
+    /// and needs only the majority.
     pub fn receipt_cosignatures(&self) -> usize {
         let majority = self.cosignatures(1);
         let with_signer = self.witnessing.outside.len().saturating_add(1);
         if self.connected().next().is_some() { majority.max(with_signer) } else { majority }
     }
 
-    /// For every threshold that the connected signers could meet, the lowest first.
+    /// Returns the requirement for each key threshold from 1 to the number of connected signers.
     pub fn cosignatures_by_threshold(&self) -> Vec<Cosignatures> {
         let thresholds = (1..=u16::MAX).take(self.connected().count());
         let cosignatures = |threshold| {
-            // The server passes only published checkpoints on to signers.
+            // The server forwards only published checkpoints to signers, so that minimum applies
+            // too.
             let needed = self.cosignatures(threshold).max(self.receipt_cosignatures());
             Cosignatures { threshold, needed, spare: self.witnesses().saturating_sub(needed) }
         };
         thresholds.map(cosignatures).collect()
     }
 
-    /// The keys with which the log signs its checkpoints.
+    /// Returns a verifier for the log's own two checkpoint signatures, under its current origin.
     pub fn log_verifier(&self) -> Result<LogVerifier, Refusal> {
         let ed25519 = &self.log_key;
         let ml_dsa_44 = &self.log_key_ml_dsa_44;
@@ -162,14 +175,18 @@ impl ActiveGovernance {
         verifier.or_else(|error| invalid(format!("{origin}: {error}")))
     }
 
-    /// Whose signatures a published checkpoint needs: the log's, and those of [`Self::receipt_cosignatures`]
-    /// witnesses. Most keys need more ([`Self::cosignatures`]).
+    /// Returns the policy that a published checkpoint must satisfy: the log's signatures, and those
+    /// of [`Self::receipt_cosignatures`] witnesses.
+    ///
+    /// Most keys need more: see [`Self::cosignatures`].
     pub fn witness_policy(&self) -> Result<WitnessPolicy, Refusal> {
         self.policy_with(self.receipt_cosignatures())
     }
 
-    /// Like [`Self::witness_policy`], but any majority of the witnesses is enough. It is for signers, which check
-    /// every entry themselves and must notice a fork whoever cosigned it.
+    /// Like [`Self::witness_policy`], but any majority of the witnesses suffices.
+    ///
+    /// Signers use it: they verify every entry themselves, and must detect a fork regardless of
+    /// which witnesses cosigned it.
     pub fn majority_policy(&self) -> Result<WitnessPolicy, Refusal> {
         self.policy_with(self.cosignatures(1))
     }
@@ -189,15 +206,15 @@ impl ActiveGovernance {
         policy.or_else(|error| invalid(error.to_string()))
     }
 
-    /// Every Ed25519 key of a signer.
+    /// Returns the Ed25519 identity and witness keys of all signers.
     pub(super) fn signer_keys(&self) -> impl Iterator<Item = &Bytes> {
         self.signers
             .values()
             .flat_map(|signer| [&signer.identity_key].into_iter().chain(signer.witness_key()))
     }
 
-    /// Checks that every signer, every outside witness and the log has its own keys. One key under
-    /// two names would count as two witnesses.
+    /// Checks that the keys of the signers, the outside witnesses and the log are valid and
+    /// distinct. One key under two names would count as two witnesses.
     pub(super) fn check_witnesses(&self) -> Result<(), Refusal> {
         let has_wrong_length = |signer: &&Enrollment| signer.sealing_key.array::<32>().is_none();
         if let Some(signer) = self.signers.values().find(has_wrong_length) {
@@ -237,7 +254,7 @@ fn verifier_key(
     key.or_else(|error| invalid(format!("{name}: {error}")))
 }
 
-/// Checks only the length, because any bytes of this length are a public key.
+/// Checks only the length, because every byte string of that length is a valid public key.
 fn check_ml_dsa_44(key: &Bytes) -> Result<(), Refusal> {
     if key.array::<ML_DSA_44_KEY_BYTES>().is_some() {
         return Ok(());

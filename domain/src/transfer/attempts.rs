@@ -1,9 +1,14 @@
-//! The transactions of one transfer: which may follow which, and which may end the transfer. Signers
-//! make sure that at most one payment among them can take effect.
+//! The attempts of one transfer: which transaction may follow which, and which may end the
+//! transfer.
 //!
-//! An attempt pays, or it returns everything to the wallet: a cancellation makes the payment
-//! impossible, and a child adds to its fee (CPFP). The chain may take any attempt that was ever
-//! signed, so all of these are kept.
+//! An *attempt* is one authorized transaction. It is either a *payment* to the destination,
+//! including a fee bump by replacement (RBF), or a *return*, which sends everything back to the
+//! wallet. A return is a cancellation, which conflicts with the payment, or a CPFP child, which
+//! adds to its fee.
+//!
+//! Any attempt that was ever signed may confirm, so all of them are kept. Signers ensure that at
+//! most one payment among them can take effect. `Transfer::decide` delegates to this module once a
+//! transfer has its first attempt.
 
 use super::{
     AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, AttemptsExpired,
@@ -14,42 +19,47 @@ use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockR
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A transfer's request and the history of its attempts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Attempts {
+    /// The approved request.
     pub request: TransferRequest,
+    /// The latest attempt.
     pub current: AttemptAuthorized,
-    /// What the current attempt is for, if it pays nobody.
+    /// The purpose of the current attempt if it is a return. `None` for a payment.
     pub returns: Option<ReturnPurpose>,
-    /// All signers that any attempt named. Others can't have signed.
+    /// Every signer that any attempt named. No other signer can have signed.
     pub named: BTreeSet<crate::SignerId>,
-    /// Signers that refused the current transaction, in any attempt.
+    /// The signers that refused the current transaction, in any attempt.
     pub refused: BTreeSet<crate::SignerId>,
-    /// For a multisig wallet: the cosigners' signatures for the current transaction, by
+    /// For a multisig wallet, the cosigners' signatures for the current transaction, keyed by
     /// [`PartiallySigned::place`].
     pub partials: BTreeMap<u16, Vec<Bytes>>,
     /// The current attempt's signed transaction, once it exists.
     pub signed: Option<AttemptSigned>,
-    /// Every signed attempt, by number. The chain may take any of them.
+    /// Every fully signed attempt, by number. Any of them may confirm.
     pub complete: BTreeMap<u32, SignedAttempt>,
-    /// Attempts with other transactions that the log doesn't have complete. Whoever received one
-    /// may have completed it without the server.
+    /// Earlier attempts with a different transaction that the log never saw fully signed. A signer
+    /// or cosigner that received one may have completed it without the server.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
     pub cancellation_approved_by: Option<ProposalId>,
-    /// The block that contained the payment, if a reorg undid it after it was confirmed.
+    /// The block that contained the payment, if a reorg reverted it after it was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<BlockRef>,
 }
 
-/// A transaction that its chain may take.
+/// A fully signed transaction, which may confirm.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SignedAttempt {
-    /// What it is for, if it pays nobody.
+    /// The attempt's purpose if it is a return. `None` for a payment.
     pub returns: Option<ReturnPurpose>,
+    /// The unsigned transaction, its fee and its signers.
     pub authorized: AttemptAuthorized,
+    /// The signed transaction and its txid.
     pub signed: AttemptSigned,
-    /// Whether it was recorded only after the network had it.
+    /// Whether it was recorded only after it had appeared on the network.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_late: bool,
 }
@@ -71,16 +81,17 @@ impl Attempts {
         }
     }
 
+    /// Makes `current` the latest attempt.
     pub(super) fn followed_by(
         self,
         current: AttemptAuthorized,
         returns: Option<ReturnPurpose>,
     ) -> Self {
-        // If only the signers differ, cosigners needn't sign the transaction again.
+        // If only the signers differ, the cosigners' partial signatures remain valid.
         let is_same_transaction = current.unsigned == self.current.unsigned;
         let partials = if is_same_transaction { self.partials } else { BTreeMap::new() };
         let mut superseded = self.superseded;
-        // Whoever received the earlier transaction may still complete it, so it isn't forgotten.
+        // A recipient of the earlier transaction may still complete it, so keep tracking it.
         if !is_same_transaction && self.signed.is_none() {
             let before = SupersededAttempt { returns: self.returns, authorized: self.current };
             superseded.insert(before.authorized.attempt, before);
@@ -91,6 +102,7 @@ impl Attempts {
         Self { current, returns, named, refused, partials, signed: None, superseded, ..self }
     }
 
+    /// Records the current attempt's signed transaction.
     pub(super) fn signed_by(mut self, signed: AttemptSigned) -> Self {
         let returns = self.returns;
         let authorized = self.current.clone();
@@ -100,21 +112,21 @@ impl Attempts {
         Self { signed: Some(signed), ..self }
     }
 
-    /// Only the first signature of each cosigner counts.
+    /// Records a cosigner's partial signatures. Only the first set from each cosigner counts.
     fn record_partial(&self, partial: PartiallySigned) -> Result<Vec<TransferEvent>, Refusal> {
         self.check_current(partial.attempt)?;
         let are_whole = partial.signatures.iter().all(|signature| signature.as_slice().len() == 64);
         if partial.signatures.is_empty() || !are_whole {
             return ErrorCode::AttemptState.refuse("a cosigner signs each input with 64 bytes");
         }
-        // After a crash, the server can record the same signatures again.
+        // Idempotent, because the server may record the same signatures again after a crash.
         if self.partials.contains_key(&partial.place) {
             return Ok(Vec::new());
         }
         Ok(vec![partial.into()])
     }
 
-    /// Each signer refuses an attempt once.
+    /// Records a signer's refusal of the current attempt, at most once per signer.
     fn record_refusal(&self, refused: AttemptRefused) -> Result<Vec<TransferEvent>, Refusal> {
         self.check_current(refused.attempt)?;
         let has_refused = self.refused.contains(&refused.signer);
@@ -129,38 +141,42 @@ impl Attempts {
         ErrorCode::AttemptState.refuse(reason)
     }
 
-    /// The signed CPFP children of an attempt.
+    /// Returns the signed CPFP children of an attempt.
     pub fn cpfp_children(&self, attempt: u32) -> impl Iterator<Item = &SignedAttempt> {
         let cpfp = Some(ReturnPurpose::Cpfp { parent: attempt });
         self.complete.values().filter(move |signed| signed.returns == cpfp)
     }
 
-    /// The highest fee among the signed attempts that exclude each other. A replacement costs more.
+    /// Returns the highest fee among the signed attempts that conflict with each other, which
+    /// excludes CPFP children. A replacement must pay more.
     pub fn highest_fee(&self) -> Option<Amount> {
         let exclusive = self.complete.values().filter(|signed| !signed.is_cpfp());
         exclusive.map(|signed| signed.authorized.fee).max()
     }
 
-    /// Whether a quorum approved a cancellation, so that no payment can follow.
+    /// Returns whether a quorum approved a cancellation, after which no further payment may be
+    /// attempted.
     pub const fn is_cancellation_approved(&self) -> bool {
         self.cancellation_approved_by.is_some()
     }
 
-    /// Whether the transfer can be canceled without a quorum, because the log has no signed
-    /// payment. A cancellation pays nobody, and costs no more than users approved.
+    /// Returns whether the transfer can be canceled without a quorum, because the log has no signed
+    /// payment. A cancellation pays no third party, and costs no more than users approved.
     pub fn can_be_canceled(&self) -> bool {
         self.complete.values().all(|signed| signed.returns.is_some())
     }
 
-    /// Whether abstentions can end the transfer. After a cancellation they can't, because signers
-    /// that abstained still sign it. Then only the chain can tell.
+    /// Returns whether abstentions (signers' promises never to sign a payment) can end the
+    /// transfer. After a cancellation they can't, because signers that abstained still sign it.
+    /// Only the chain can then settle the outcome.
     fn can_fail(&self) -> bool {
         let has_return = self.returns.is_some()
             || self.superseded.values().any(|before| before.returns.is_some());
         self.complete.is_empty() && !has_return
     }
 
-    /// Decides the commands of a transfer that has attempts. `state` says how far the current one is.
+    /// Decides a command for a transfer that has attempts. `state` gives the progress of the
+    /// current attempt.
     pub(super) fn decide(
         &self,
         state: &Transfer,
@@ -179,7 +195,8 @@ impl Attempts {
             }
             (Transfer::Signing(_), C::RecordRefusal(refused)) => self.record_refusal(refused),
             (Transfer::Signing(_), C::RecordPartial(partial)) => self.record_partial(partial),
-            // Also after a reorg that undid an earlier attempt, if this one wasn't signed yet.
+            // Accepted in any state, because a reorg may revert an earlier attempt while this one
+            // is still unsigned.
             (_, C::RecordSigned(signed)) => {
                 self.check_current(signed.attempt)?;
                 Ok(if self.signed.is_some() { Vec::new() } else { vec![signed.into()] })
@@ -188,12 +205,13 @@ impl Attempts {
                 self.check_current(attempt)?;
                 Ok(vec![AttemptBroadcast { attempt }.into()])
             }
-            // After a crash, the server can broadcast again, and a cosigner may sign late.
+            // After a crash, the server may broadcast again, and a cosigner's signature may arrive
+            // late.
             (Transfer::Broadcast(_), C::RecordBroadcast { .. }) | (_, C::RecordPartial(_)) => {
                 Ok(Vec::new())
             }
             (_, C::RecordFound(attempt)) => self.accept_found(attempt),
-            // The chain can't have what nobody has signed.
+            // Nothing can be on chain if no attempt was signed.
             (_, C::Confirm(_) | C::ConfirmCancellation(_) | C::FailOnChain { .. })
                 if self.complete.is_empty() =>
             {
@@ -212,7 +230,7 @@ impl Attempts {
                 Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
             }
             (_, C::ExpireAttempts(expired)) => self.expire_attempts(expired),
-            // Once an attempt is signed, only its chain can end the transfer.
+            // Once an attempt is signed, only the chain can end the transfer.
             (Transfer::Signing(_), C::Fail { reason, abstentions }) if self.can_fail() => {
                 Ok(vec![Failed { reason, abstentions }.into()])
             }
@@ -231,8 +249,8 @@ impl Attempts {
         ErrorCode::AttemptState.refuse(reason)
     }
 
-    /// The approvals of a confirmed payment are used up. If a reorg undoes it, nobody
-    /// signs another one.
+    /// Refuses further payments after a reorg, because the first confirmation consumed the
+    /// approvals.
     fn check_payable(&self) -> Result<(), Refusal> {
         if self.undone.is_none() {
             return Ok(());
@@ -242,13 +260,15 @@ impl Attempts {
         ErrorCode::TransferState.refuse(reason)
     }
 
-    /// A replacement must cost more than the signed transactions, or nodes would not relay it (BIP
-    /// 125, rule 3). On networks with accounts, nodes compare gas prices instead, and a
-    /// cancellation needs less gas than a payment to a contract.
+    /// Checks a replacement's fee against `max_fee`, and that it exceeds the fee of every signed
+    /// transaction that it replaces, or nodes would not relay it (BIP 125, rule 3).
+    ///
+    /// The second check is skipped on account-based networks, where nodes compare gas prices
+    /// instead, and a cancellation uses less gas than a payment to a contract.
     fn check_replacement(&self, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
         check_max_fee(fee, max_fee)?;
         let network = self.request.intent.network();
-        // Where UTXOs can have tokens, nodes replace no transaction, whatever the next one costs.
+        // On UTXO networks with tokens, nodes never replace a transaction, whatever the fee.
         let compares_fees = network.funds().has_utxos() && !network.has_tokens();
         match self.highest_fee().filter(|highest| compares_fees && fee <= *highest) {
             None => Ok(()),
@@ -259,6 +279,7 @@ impl Attempts {
         }
     }
 
+    /// Authorizes the next payment attempt. Repeating the current one is a no-op.
     fn add_payment(&self, next: AttemptAuthorized) -> Result<Vec<TransferEvent>, Refusal> {
         if next == self.current && self.returns.is_none() {
             return Ok(Vec::new());
@@ -274,6 +295,7 @@ impl Attempts {
         Ok(vec![next.into()])
     }
 
+    /// Authorizes a cancellation or CPFP child. Repeating the current one is a no-op.
     fn add_return(
         &self,
         returned: ReturnAuthorized,
@@ -313,8 +335,10 @@ impl Attempts {
         Ok(vec![returned.into()])
     }
 
-    /// Ends the transfer, because its transactions have expired. Like a cancellation, this needs a quorum once a payment
-    /// is signed. Without one, the server makes another payment instead, except on a node of ours, where the invoice
+    /// Ends the transfer because all its transactions have expired on chain.
+    ///
+    /// Like a cancellation, this needs a quorum once a payment is signed; without one, the server
+    /// makes another attempt instead. The exception is our own Lightning node, where the invoice
     /// has expired too.
     fn expire_attempts(&self, expired: AttemptsExpired) -> Result<Vec<TransferEvent>, Refusal> {
         let has_own_node = self.request.intent.network().has_own_node();
@@ -331,6 +355,7 @@ impl Attempts {
         self.complete.get(&attempt).ok_or_else(not_signed)
     }
 
+    /// Returns a signed attempt, refusing one that is a return.
     fn payment(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
         match self.signed_attempt(attempt)? {
             payment @ SignedAttempt { returns: None, .. } => Ok(payment),
@@ -340,7 +365,8 @@ impl Attempts {
         }
     }
 
-    /// Accepts only what was approved, because signers sign nothing else.
+    /// Records the payment's confirmation. The txid, amount and fee must agree with what was
+    /// approved, because signers sign nothing else.
     fn confirm(&self, confirmed: Confirmed) -> Result<Vec<TransferEvent>, Refusal> {
         let payment = self.payment(confirmed.attempt)?;
         check_transaction(payment, &confirmed.transaction)?;
@@ -371,7 +397,7 @@ impl Attempts {
         self.cpfp_children(attempt).next().is_some()
     }
 
-    /// Accepts that a cancellation is final.
+    /// Records that a cancellation is final on chain.
     fn confirm_cancellation(
         &self,
         canceled_on_chain: CanceledOnChain,
@@ -392,7 +418,8 @@ impl Attempts {
 }
 
 impl SignedAttempt {
-    /// Whether it spends another attempt's change, and so doesn't exclude that attempt.
+    /// Returns whether this is a CPFP child, which spends another attempt's change and so doesn't
+    /// conflict with it.
     pub const fn is_cpfp(&self) -> bool {
         matches!(self.returns, Some(ReturnPurpose::Cpfp { .. }))
     }
@@ -410,8 +437,8 @@ pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Re
     check_max_fee(fee, request.intent.max_fee)
 }
 
-/// The chain can take more than the max fee only if no transaction can limit it. The institution bears
-/// the excess.
+/// Checks the fee actually charged. It may exceed the max fee only on networks where a transaction
+/// can't cap its cost, and the institution then bears the excess.
 fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
     check_max_fee(cost, request.intent.network().highest_cost(request.intent.max_fee))
 }
@@ -423,6 +450,8 @@ fn check_max_fee(fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Raises the transfer's max fee. It must increase, and must leave something to pay if the fee is
+/// subtracted from the amount.
 pub(super) fn raise(
     request: &TransferRequest,
     raised: MaxFeeRaised,

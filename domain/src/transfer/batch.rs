@@ -1,34 +1,43 @@
-//! Batches. A batch is a transfer without an account, whose transactions pay several approved transfers: its members.
-//! It is signed, replaced, canceled and confirmed like any other. Its members get the same events, with their share of
-//! the fee and without the transaction's bytes. `decision/batch.rs` has the rules.
+//! Batches: several approved withdrawals paid by one transaction.
+//!
+//! A batch is itself a [`Transfer`], without an account, and the withdrawals that it pays are its
+//! *members*. It is signed, fee-bumped, canceled and confirmed like any other transfer. Each member
+//! receives a copy of the batch's events, with its own share of the fee and without the transaction
+//! bytes. The batching rules are in `decision/batch.rs`.
 
 use super::{BatchFormed, Transfer, TransferRequest};
 use crate::{AccountId, Address, Amount, Refusal, TransferId};
 use serde::{Deserialize, Serialize};
 
-/// The most transfers in a batch, so that its entries stay below 200 kB.
+/// The maximum number of members in a batch, chosen to keep its log entries below 200 kB.
 pub const MAX_MEMBERS: usize = 100;
 
-/// The part that a transfer has in a batch.
+/// How a transfer relates to batching.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum BatchRole {
+    /// The transfer is neither a batch nor a member of one.
     #[default]
     Alone,
-    /// The transfer is a batch that makes these payments.
+    /// The transfer is a batch that pays these withdrawals.
     Batch(Vec<BatchWithdrawal>),
-    /// Only this batch can pay or end the transfer.
+    /// The transfer is a member of this batch, and only the batch can pay or end it.
     Member(TransferId),
-    /// Nobody signed its batch. It joins no other one, because it may be the reason.
+    /// The transfer's batch was dissolved unsigned. The transfer is never batched again, because it
+    /// may have caused the failure.
     Returned,
 }
 
-/// The payment of a batch's member, in native coins.
+/// One member's withdrawal within a batch. Batches pay only the native asset.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BatchWithdrawal {
+    /// The member transfer.
     pub transfer: TransferId,
+    /// The account that is debited.
     pub account: AccountId,
+    /// The payee's address.
     pub destination: Address,
+    /// The amount in base units of the native asset.
     pub amount: Amount,
 }
 
@@ -46,41 +55,48 @@ impl From<&BatchFormed> for TransferRequest {
 }
 
 impl TransferRequest {
+    /// Returns whether this transfer is a batch, as opposed to a member or a standalone transfer.
     pub const fn is_batch(&self) -> bool {
         matches!(self.batch_role, BatchRole::Batch(_))
     }
 
-    /// The payments of a batch. Empty for other transfers.
+    /// Returns the withdrawals that this batch pays, or an empty slice if it is not a batch.
     pub fn withdrawals(&self) -> &[BatchWithdrawal] {
         if let BatchRole::Batch(withdrawals) = &self.batch_role { withdrawals } else { &[] }
     }
 }
 
 impl Transfer {
-    /// The batch of which it is a member, until it is closed. Its own attempts are then only copies without a transaction.
+    /// Returns the batch that pays this transfer, from its first attempt until it is closed.
+    ///
+    /// A member's own attempts are only copies of the batch's, without transaction bytes.
     pub fn batch(&self) -> Option<TransferId> {
         let BatchRole::Member(batch) = self.watched()?.request.batch_role else { return None };
         Some(batch)
     }
 
+    /// Returns whether this is a batch that has at least one attempt and is not yet closed.
     pub(crate) fn is_batch(&self) -> bool {
         self.watched().is_some_and(|attempts| attempts.request.is_batch())
     }
 }
 
 impl Refusal {
-    /// Names the member for which a whole batch is refused.
+    /// Prefixes the reason with the member that caused the whole batch to be refused.
     #[must_use]
     pub fn for_member(self, member: TransferId) -> Self {
         Self::new(self.code, format!("transfer {member}: {}", self.reason))
     }
 }
 
-/// Splits a fee among members with these max fees, and returns their shares in the same order. Shares are equal, except
-/// that none is above its max fee: the others pay more then. Units that can't be divided go to the lowest max fees, and among
-/// equal ones to the first members.
+/// Splits `fee` among members with the given max fees, and returns the shares in the same order.
 ///
-/// Only a cancellation can cost more than all max fees. The last share contains the excess, which the institution bears.
+/// Shares are equal, except that each is capped at its member's max fee and the others absorb the
+/// difference. Indivisible base units go to the members with the lowest max fees, with ties broken
+/// by position.
+///
+/// Only a cancellation can cost more than the sum of the max fees. In that case the share computed
+/// last includes the excess, which the institution bears.
 pub(crate) fn fee_shares(fee: Amount, max_fees: &[Amount]) -> Vec<Amount> {
     let mut shares = max_fees.to_vec();
     let mut lowest_first: Vec<&mut Amount> = shares.iter_mut().collect();

@@ -1,4 +1,9 @@
-//! The commands of a transfer.
+//! The commands accepted by the [`Transfer`](super::Transfer) aggregate.
+//!
+//! The aggregate validates only its own state. Checks that involve other aggregates belong to the
+//! caller, the cross-aggregate decision layer, as noted on each variant. An *attempt* is one
+//! transaction built for the transfer. An *abstention* is a signer's signed promise never to sign a
+//! payment for it.
 
 use super::{
     Abstention, AttemptAuthorized, AttemptFound, AttemptRefused, AttemptSigned, AttemptsExpired,
@@ -7,77 +12,96 @@ use super::{
 };
 use crate::{Amount, ProposalId, UserId};
 
+/// A command to a [`Transfer`](super::Transfer).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Requests a transfer. If the policy refuses it, that is recorded too.
+    /// Requests a transfer. A request that the policy denies is recorded too, with its refusal.
     Request {
-        /// The id of the proposal, if the policy allows one.
+        /// The ID that the approval proposal gets if the policy allows the transfer.
         proposal: ProposalId,
-        /// Contains no proposal yet.
+        /// The event to record. Its `proposal` is filled in by the aggregate.
         requested: Box<Requested>,
     },
-    /// Moves funds among our own wallets. The caller has checked that this is allowed.
+    /// Requests an internal transfer. The caller has checked that it is allowed.
     RequestInternal(Box<InternalRequested>),
-    /// Every check of compliance is clear.
+    /// Records that the transfer passed all compliance screening.
     Clear,
-    /// The transfer can never be paid. The caller has checked that.
+    /// Refuses a transfer that the caller has determined can never be paid.
     Refuse(Refused),
+    /// Records that the quorum approved the transfer.
     Approve,
+    /// Records that the quorum rejected the transfer.
     Reject,
+    /// Withdraws the request. Possible only before the first attempt.
     Cancel {
+        /// The requesting user, who must be the transfer's initiator.
         user: UserId,
     },
-    /// The proposal has expired, or too few users can still approve it.
+    /// Ends the transfer because its proposal expired or can no longer reach its quorum.
     Expire,
-    /// The caller has checked that the user is an officer.
+    /// Stops the transfer before its first attempt. The caller has checked that the user has the
+    /// required officer role.
     Stop(Stopped),
-    /// Adds a transaction that pays.
+    /// Adds a payment attempt: the first transaction, or a replacement.
     Authorize(AttemptAuthorized),
-    /// Adds a cancellation or a CPFP child.
+    /// Adds a cancellation or a CPFP child, whose outputs all return to the wallet.
     Return {
+        /// The new attempt and its purpose.
         returned: ReturnAuthorized,
-        /// The most that a cancellation may cost.
+        /// The maximum fee of a cancellation, in base units of the native asset.
         max_cancellation_fee: Amount,
     },
-    /// Its quorum approved a higher max fee.
+    /// Applies a higher max fee that the quorum approved.
     RaiseMaxFee(MaxFeeRaised),
-    /// Its quorum approved a cancellation.
+    /// Records that the quorum approved an on-chain cancellation.
     ApproveCancellation(CancellationApproved),
-    /// A cancellation is final.
+    /// Records that a cancellation transaction is confirmed.
     ConfirmCancellation(CanceledOnChain),
+    /// Records that a signer refused to sign the current attempt.
     RecordRefusal(AttemptRefused),
-    /// Records a partial signature. The caller has checked that the key has this cosigner.
+    /// Records a multisig cosigner's signatures. The caller has checked that the cosigner belongs
+    /// to the key.
     RecordPartial(PartiallySigned),
+    /// Records the fully signed transaction of the current attempt.
     RecordSigned(AttemptSigned),
-    /// Records a transaction that the network has, but the log lacks or has with other signatures.
+    /// Records a transaction found on the network that the log lacks, or has with different
+    /// signatures.
     RecordFound(AttemptFound),
-    /// A node accepted the transaction.
+    /// Records that a node accepted the signed transaction.
     RecordBroadcast {
+        /// The attempt number, which must be that of the current attempt.
         attempt: u32,
     },
-    /// The payment is final.
+    /// Records that a payment attempt is confirmed on chain.
     Confirm(Confirmed),
-    /// A reorg removed the block of a confirmed payment.
+    /// Records that a reorg removed the block containing the confirmed payment.
     Revert,
-    /// No reorg is expected to undo the confirmed payment any more.
+    /// Closes a confirmed transfer once no reorg is expected to undo it.
     Finalize,
-    /// Ends the transfer, because others have spent what all of its transactions need. A quorum has
-    /// seen that.
+    /// Fails the transfer because an external transaction spent funds that all of its attempts
+    /// depend on, as attested by a quorum.
     Exclude {
+        /// The explanation to record in the log.
         reason: String,
     },
-    /// Ends the transfer, because all of its transactions have expired. The caller has checked that.
+    /// Ends the transfer because all of its transactions expired on chain, which the caller has
+    /// checked.
     ExpireAttempts(AttemptsExpired),
-    /// Ends the transfer without a payment, which is possible only while no complete signature can
-    /// exist. If an attempt named signers, the caller has verified the abstention of each.
+    /// Fails the transfer without a payment. Possible only while no complete signature can exist.
     Fail {
+        /// The explanation to record in the log.
         reason: String,
+        /// One abstention from each signer that any attempt named, verified by the caller. Empty if
+        /// there was no attempt.
         abstentions: Vec<Abstention>,
     },
-    /// The transaction failed on its chain, and still cost `fee`.
+    /// Fails the transfer because its transaction failed on chain, which still cost a fee.
     FailOnChain {
+        /// The number of the attempt that failed.
         attempt: u32,
+        /// The fee that the network charged, in base units of the native asset.
         fee: Amount,
+        /// The explanation to record in the log.
         reason: String,
     },
 }

@@ -1,5 +1,7 @@
-//! A confirmed payment, with what is needed to undo it. That is kept until no reorg is
-//! expected any more.
+//! The state of a transfer between confirmation and finalization.
+//!
+//! Until a payment is finalized, a reorg can still undo it. [`ConfirmedPayment`] retains everything
+//! needed to restore the transfer's attempts, the wallet's reservation and the accounts' holds.
 
 use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::{
@@ -12,13 +14,16 @@ use std::collections::BTreeMap;
 /// A confirmed payment that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConfirmedPayment {
+    /// The transfer's attempts as they were at confirmation.
     pub attempts: Attempts,
+    /// The event that confirmed the payment.
     pub confirmed: Confirmed,
-    /// What the wallet had reserved for it. `None` if only the transfer's own events were read.
+    /// The wallet funds that were reserved for it. `None` if only the transfer's own events were
+    /// replayed.
     pub spent: Option<SpentFunds>,
-    /// What each account had reserved for it.
+    /// The amount that each account had on hold for it.
     pub holds: BTreeMap<AccountId, Amount>,
-    /// The UTXOs that the confirmation added to the paying wallet.
+    /// The change UTXOs that the confirmation added to the paying wallet.
     pub change: Vec<OutPoint>,
 }
 
@@ -31,8 +36,8 @@ impl ConfirmedPayment {
         Reverted { block: self.confirmed.block.clone() }
     }
 
-    /// Returns the attempts, any of which the chain can now take. A quorum must approve a
-    /// cancellation anew.
+    /// Returns the attempts to resume after a reorg. Any signed one can confirm again. An earlier
+    /// approval of a cancellation is discarded, so a quorum must approve it again.
     pub(super) fn undone_by(self, reverted: &Reverted) -> Attempts {
         let undone = Some(reverted.block.clone());
         Attempts { undone, cancellation_approved_by: None, ..self.attempts }
@@ -40,7 +45,8 @@ impl ConfirmedPayment {
 }
 
 impl Transfer {
-    /// Records what the wallet and the accounts had reserved for a confirmed payment.
+    /// Saves the wallet's reservation and the accounts' holds so that a reorg can restore them.
+    /// Does nothing unless the transfer is confirmed.
     pub(crate) fn record_spent(
         &mut self,
         spent: Option<SpentFunds>,

@@ -1,4 +1,8 @@
-//! The events of a transfer.
+//! The events of the [`Transfer`](super::Transfer) aggregate, as stored in the event log.
+//!
+//! An *attempt* is one transaction built for a transfer: a payment, a cancellation or a CPFP child.
+//! An *intent* describes what is to be paid, to whom and at what max fee. Amounts are in base
+//! units, and fees are always in the network's native asset.
 
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
@@ -11,216 +15,254 @@ use serde::{Deserialize, Serialize};
 events! {
     TransferEvent:
 
-    /// Somebody requested a transfer, and the policy was evaluated.
+    /// A user requested a transfer, and the policy was evaluated.
     pub struct Requested = "transfer.requested" {
+        /// What is to be paid.
         pub intent: Intent,
+        /// The user who requested the transfer.
         pub initiator: UserId,
-        /// `None` if the policy refuses the transfer.
+        /// The proposal on which approvers vote. `None` if the policy denies the transfer.
         pub proposal: Option<ProposalId>,
+        /// The client that owns the paying account.
         pub client: ClientId,
-        /// The wallet of ours that gets it, if the server asks for a refill.
+        /// The receiving wallet, if this is a refill of one of our warmer wallets requested by the
+        /// server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refills: Option<WalletId>,
+        /// The result of the policy evaluation.
         pub decision: PolicyDecision,
-        /// Set if compliance must clear the transfer first. Users can't approve it later than this,
-        /// either.
+        /// The deadline for both compliance screening and approval. `None` if no screening is
+        /// required.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub cleared_until: Option<Timestamp>,
     }
 
-    /// The server moves funds within a wallet, or to another wallet of ours. The policy or a
-    /// rotation allows it, so nobody is asked.
+    /// The server started an internal transfer, within a wallet or to another of our wallets. The
+    /// policy or a key rotation authorizes it, so it needs no approval.
     pub struct InternalRequested = "transfer.internal-requested" {
-        /// How much moves, and to which address. `account` belongs to the institution, and pays the
-        /// fee. If the amount includes the fee, less arrives.
+        /// The amount and destination. `account` belongs to the institution and pays the fee. With
+        /// `subtract_fee`, the destination receives the amount less the fee.
         pub intent: Intent,
+        /// The source, the receiving wallet and the authorization.
         pub internal: InternalTransfer,
     }
 
-    /// The server joins approved transfers, so that one transaction pays them.
+    /// The server combined approved withdrawals into a batch, which pays them in one transaction.
     pub struct BatchFormed = "transfer.batch-formed" {
-        /// The amount and the max fee are the sums of the members'. The accounts are the nil UUID, and the
-        /// destination is the wallet's change address.
+        /// The batch's own intent. Its amount and max fee are the sums over the members, its
+        /// accounts are the nil UUID, and its destination is the wallet's change address.
         pub intent: Intent,
+        /// The members' withdrawals.
         pub withdrawals: Vec<BatchWithdrawal>,
     }
 
-    /// A batch pays the transfer. From now on it gets copies of the batch's events, in which fees are its share,
-    /// and the bytes of transactions are empty.
+    /// The transfer became a member of a batch. From now on it receives copies of the batch's
+    /// events, with its own share of each fee and with empty transaction bytes.
     pub struct Batched = "transfer.batched" {
+        /// The batch that pays it.
         pub batch: TransferId,
     }
 
-    /// No signer has signed its batch or ever will, so the transfer is approved again, and is paid alone.
+    /// No signer has signed the transfer's batch or ever will, so the transfer returns to the
+    /// approved state and is paid individually.
     pub struct Unbatched = "transfer.unbatched" {}
 
-    /// The policy or compliance refuses the transfer.
+    /// The policy or compliance screening refused the transfer.
     pub struct Refused = "transfer.refused" {
-        /// The first rule that refuses.
+        /// The error code of the first check that failed.
         pub code: ErrorCode,
+        /// A human-readable explanation.
         pub reason: String,
     }
 
-    /// Every check of compliance is clear, so users are asked to approve the transfer.
+    /// The transfer passed compliance screening and now awaits approval.
     pub struct Cleared = "transfer.cleared" {}
 
+    /// The quorum approved the transfer.
     pub struct Approved = "transfer.approved" {}
 
-    /// The server built a transaction that would carry out the transfer, and may now show it to these signers.
+    /// The server built a transaction for the transfer, and may now send it to the named signers.
     pub struct AttemptAuthorized = "transfer.attempt-authorized" {
-        /// Counted from 1. Attempts exclude each other, for example because they spend the same UTXOs
-        /// ([`ConflictKey`](crate::wallet::ConflictKey) lists the other ways). But a CPFP child needs its
-        /// parent, and doesn't exclude it.
+        /// The attempt number, starting at 1. Attempts are mutually exclusive, for example because
+        /// they spend the same UTXOs (see [`ConflictKey`](crate::wallet::ConflictKey)). The
+        /// exception is a CPFP child, which depends on its parent instead of conflicting with it.
         pub attempt: u32,
-        /// The unsigned transaction in the form of its chain family, such as a PSBT (BIP 174).
+        /// The unsigned transaction in its chain family's encoding, such as a PSBT (BIP 174).
         pub unsigned: Bytes,
-        /// The most that it can cost, in base units of the native asset, as far as a transaction can
-        /// limit that.
+        /// The highest fee that the transaction can incur, to the extent that a transaction can
+        /// bound it. In base units of the native asset.
         pub fee: Amount,
+        /// The key that must sign.
         pub key: KeyId,
-        /// The participants that should sign.
+        /// The key's participants that are selected to sign.
         pub signers: Vec<SignerId>,
     }
 
-    /// A signer refused the attempt.
+    /// A signer refused to sign an attempt.
     pub struct AttemptRefused = "transfer.attempt-refused" {
+        /// The attempt number.
         pub attempt: u32,
+        /// The signer that refused.
         pub signer: SignerId,
+        /// The error code that the signer returned.
         pub code: ErrorCode,
+        /// A human-readable explanation.
         pub reason: String,
     }
 
     /// One cosigner of a multisig wallet signed the attempt.
     pub struct PartiallySigned = "transfer.partially-signed" {
+        /// The attempt number.
         pub attempt: u32,
-        /// The place of the cosigner's key in the wallet's descriptor, counted from 1.
+        /// The position of the cosigner's key in the wallet's descriptor, starting at 1.
         pub place: u16,
-        /// One for each input, in order: `r ‖ s` of ECDSA with low s, or BIP 340.
+        /// One signature per input, in input order: low-s ECDSA as `r ‖ s`, or BIP 340 Schnorr.
         pub signatures: Vec<Bytes>,
     }
 
-    /// The complete signed transaction exists.
+    /// An attempt is fully signed.
     pub struct AttemptSigned = "transfer.attempt-signed" {
+        /// The attempt number.
         pub attempt: u32,
-        /// As nodes accept it.
+        /// The signed transaction, serialized for broadcast.
         pub raw: Bytes,
-        /// The transaction's id, as nodes print it.
+        /// The transaction ID, in the form that nodes display.
         pub transaction: Txid,
     }
 
-    /// The network has a transaction that the log lacks, or has with other signatures.
+    /// A transaction was found on the network that the log lacks, or has with different signatures.
     pub struct AttemptFound = "transfer.attempt-found" {
+        /// The number of the attempt that the transaction corresponds to.
         pub attempt: u32,
+        /// The signed transaction as found on the network.
         pub raw: Bytes,
-        /// The transaction's id, as nodes print it.
+        /// The transaction ID, in the form that nodes display.
         pub transaction: Txid,
     }
 
-    /// A node accepted the transaction.
+    /// A node accepted the signed transaction.
     pub struct AttemptBroadcast = "transfer.attempt-broadcast" {
+        /// The attempt number.
         pub attempt: u32,
     }
 
-    /// The server built a transaction that pays nobody: a cancellation or a CPFP child. All that it spends returns to the wallet.
+    /// The server built a cancellation or a CPFP child. It has no payee: everything it spends, less
+    /// the fee, returns to the wallet.
     pub struct ReturnAuthorized = "transfer.return-authorized" {
+        /// Whether it is a cancellation or a CPFP child.
         pub returns: ReturnPurpose,
-        /// Numbered together with the transfer's other attempts.
+        /// The new attempt, numbered in the same sequence as the transfer's other attempts.
         pub attempt: AttemptAuthorized,
     }
 
     /// A quorum approved a higher max fee.
     pub struct MaxFeeRaised = "transfer.max-fee-raised" {
+        /// The proposal that approved the increase.
         pub proposal: ProposalId,
-        /// In base units of the native asset.
+        /// The new max fee, in base units of the native asset.
         pub max_fee: Amount,
     }
 
-    /// A quorum approved that the payment is canceled on its chain.
+    /// A quorum approved canceling the payment on chain.
     pub struct CancellationApproved = "transfer.cancellation-approved" {
+        /// The proposal that approved the cancellation.
         pub proposal: ProposalId,
     }
 
-    /// One of the transfer's payments is final on its chain.
+    /// One of the transfer's payment attempts is confirmed on chain.
     pub struct Confirmed = "transfer.confirmed" {
+        /// The number of the confirmed attempt.
         pub attempt: u32,
-        /// The CPFP child that paid for it, if there is one. It is final too.
+        /// The attempt number of its CPFP child, if one confirmed too.
         pub cpfp: Option<u32>,
-        /// The id of the attempt's transaction.
+        /// The ID of the confirmed transaction.
         pub transaction: Txid,
-        /// The output that another wallet of ours gets, if it is an internal transfer. Otherwise 0.
+        /// For an internal transfer, the index of the output that our receiving wallet gets.
+        /// Otherwise 0.
         #[serde(default, skip_serializing_if = "is_first")]
         pub vout: u32,
+        /// The block that contains the transaction.
         pub block: BlockRef,
-        /// What reached the destination.
+        /// The amount that the destination received.
         pub paid: Amount,
-        /// What the network took, including the child's fee.
+        /// The network fee, including that of the CPFP child.
         pub fee: Amount,
     }
 
-    /// A reorg removed the block of a confirmed payment. Its transactions can still
-    /// get into another block.
+    /// A reorg removed the block containing the confirmed payment. The transfer's signed
+    /// transactions can still confirm in another block.
     pub struct Reverted = "transfer.reverted" {
-        /// The block that the chain has replaced.
+        /// The block that is no longer in the chain.
         pub block: BlockRef,
     }
 
-    /// No reorg is expected to undo the confirmed payment any more.
+    /// The confirmed payment is finalized: no reorg is expected to undo it.
     pub struct Finalized = "transfer.finalized" {}
 
-    /// A cancellation is final, so the payment can never take effect.
+    /// A cancellation transaction is confirmed, so the payment can never take effect.
     pub struct CanceledOnChain = "transfer.canceled-on-chain" {
+        /// The attempt number of the cancellation.
         pub attempt: u32,
+        /// The ID of the cancellation transaction.
         pub transaction: Txid,
+        /// The block that contains it.
         pub block: BlockRef,
+        /// The network fee of the cancellation.
         pub fee: Amount,
     }
 
-    /// All of its transactions have expired, so none can take effect any more.
+    /// All of the transfer's transactions expired on chain, so none of them can take effect.
     pub struct AttemptsExpired = "transfer.attempts-expired" {
-        /// A final block after the expiry of every attempt. None is in the chain up to there.
+        /// A confirmed block past the expiry of every attempt. The chain contains none of the
+        /// attempts up to this block.
         pub block: BlockRef,
     }
 
-    /// The transfer ended without a payment after it was approved.
+    /// The transfer was approved, but ended without a payment.
     pub struct Failed = "transfer.failed" {
+        /// A human-readable explanation.
         pub reason: String,
-        /// From every signer that an attempt named, so no signature exists or ever will. Empty if there
-        /// was no attempt, or if the chain shows that nothing was paid.
+        /// An abstention from every signer that any attempt named, which shows that no signature
+        /// exists or ever will. Empty if there was no attempt, or if the chain shows that nothing
+        /// was paid.
         pub abstentions: Vec<Abstention>,
     }
 
+    /// The quorum rejected the transfer.
     pub struct Rejected = "transfer.rejected" {}
 
-    /// The initiator withdrew the transfer.
+    /// The initiator canceled the transfer before its first attempt.
     pub struct Canceled = "transfer.canceled" {}
 
-    /// The proposal expired, or too few users could still approve it.
+    /// The proposal expired, or could no longer reach its quorum.
     pub struct Expired = "transfer.expired" {}
 
-    /// An officer stopped the transfer before there was anything to sign.
+    /// A user with an officer role stopped the transfer before its first attempt.
     pub struct Stopped = "transfer.stopped" {
+        /// The user who stopped it.
         pub user: UserId,
-        /// No personal data, because the log is never erased.
+        /// The stated reason. Must not contain personal data, because the log is never erased.
         pub reason: String,
     }
 }
 
-/// The purpose of a transaction that pays nobody.
+/// The purpose of a transaction that has no payee and returns its funds to the wallet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ReturnPurpose {
-    /// Makes the payment impossible, for example because it spends the same UTXOs or uses the same
-    /// account nonce.
+    /// Invalidates the payment by conflicting with it, for example by spending the same UTXOs or
+    /// using the same account nonce.
     Cancellation,
-    /// Pays for a signed attempt whose fee is too low (CPFP), by spending its change.
+    /// Child pays for parent: speeds up a signed attempt whose fee is too low by spending its
+    /// change.
     Cpfp {
-        /// The attempt that it pays for.
+        /// The attempt number of the parent.
         parent: u32,
     },
 }
 
 impl Confirmed {
-    /// The output that another wallet of ours gets, if it is an internal transfer.
+    /// Returns the output that our receiving wallet gets. Meaningful only for an internal transfer.
     pub fn outpoint(&self) -> OutPoint {
         OutPoint { txid: self.transaction.clone(), vout: self.vout }
     }
@@ -231,11 +273,15 @@ const fn is_first(vout: &u32) -> bool {
     *vout == 0
 }
 
-/// A signer's promise that it has signed no payment of this transfer, and never will.
+/// A signer's signed promise that it has not signed any payment for a transfer, and never will.
+///
+/// Abstentions from all named signers let a transfer fail safely even though an attempt exists.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Abstention {
+    /// The signer that abstains.
     pub signer: SignerId,
-    /// Ed25519 by the signer's identity key, over [`crate::approval_message::abstention`].
+    /// An Ed25519 signature by the signer's identity key over
+    /// [`crate::approval_message::abstention`].
     pub signature: Bytes,
 }

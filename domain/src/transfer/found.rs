@@ -1,6 +1,9 @@
-//! Transactions that the network has, but the log lacks or has with other signatures. Cosigners can
-//! complete one without the server. Signers can sign one twice, which changes its id if signatures
-//! are part of it. Only authorized attempts are accepted.
+//! Records transactions found on the network that the log lacks, or has with different signatures.
+//!
+//! This happens in two ways. Multisig cosigners can complete a transaction without the server. And
+//! signers can sign the same transaction twice, which yields a different txid where signatures are
+//! part of it. A found transaction is accepted only if it corresponds to an *attempt*: a
+//! transaction that the log already authorized for the transfer.
 
 use super::{
     AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
@@ -9,16 +12,20 @@ use super::{
 use crate::{ErrorCode, Refusal};
 use serde::{Deserialize, Serialize};
 
-/// An attempt that another one followed before it was signed.
+/// An attempt that was replaced before the log recorded it as signed.
+///
+/// It is retained because a party that received it may still complete and broadcast it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SupersededAttempt {
-    /// `None` for a payment.
+    /// The purpose of a cancellation or CPFP child. `None` for a payment.
     pub returns: Option<ReturnPurpose>,
+    /// The event that authorized the attempt.
     pub authorized: AttemptAuthorized,
 }
 
 impl Attempts {
-    /// Applies that the network has one of the attempts. Returns `None` if the log is corrupt.
+    /// Applies [`AttemptFound`]. Returns `None` if the event doesn't fit, which means the log is
+    /// corrupt.
     pub(super) fn record_found(&mut self, found: &AttemptFound) -> Option<()> {
         let AttemptFound { attempt, raw, transaction } = found.clone();
         let is_recorded = |earlier: &SignedAttempt| earlier.signed.transaction == transaction;
@@ -39,14 +46,15 @@ impl Attempts {
         self.complete.insert(attempt, complete).is_none().then_some(())
     }
 
-    /// Decides to record a transaction that the network has. The caller has checked that it is this attempt.
+    /// Decides whether to record a transaction found on the network. The caller has verified that
+    /// it matches the named attempt.
     pub(super) fn accept_found(
         &self,
         attempt: AttemptFound,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         let number = attempt.attempt;
         match self.complete.get(&number) {
-            // The log has exactly this transaction already.
+            // Idempotent: the log already has this exact transaction.
             Some(signed) if signed.signed.transaction == attempt.transaction => Ok(Vec::new()),
             None if !self.superseded.contains_key(&number) => {
                 let reason =

@@ -1,10 +1,13 @@
-//! Internal transfers. They pay nobody, so nobody approves them one by one. A wallet collects deposits
-//! from its clients' addresses, sends gas there, and joins small UTXOs. The successor of a rotated
-//! wallet takes everything, and a colder wallet what is above a max balance. Only refills of a warmer
-//! wallet are approved like payments.
+//! Internal transfers: movements of funds that stay within the institution's own wallets.
 //!
-//! On Lightning, an internal transfer opens or closes a channel. The money stays with the wallet's own node, so the
-//! move goes from the wallet to itself.
+//! Within a wallet, these are sweeps from deposit addresses, gas top-ups of those addresses, and
+//! UTXO consolidations. Between wallets, a rotated wallet moves everything to its *successor*, and
+//! funds above a max balance move to a colder wallet. None of these pays a third party, so they
+//! need no individual approval. The exception is a *refill* of a warmer wallet, which is approved
+//! like a withdrawal.
+//!
+//! On Lightning, an internal transfer opens or closes a channel. The funds stay with the wallet's
+//! own node, so the wallet is both sender and receiver.
 
 use super::{InternalRequested, TransferRequest};
 use crate::{
@@ -14,21 +17,22 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Where an internal transfer goes, and who allows it.
+/// The source, receiver and authorization of an internal transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InternalTransfer {
-    /// The wallet's address that pays, on networks with accounts.
+    /// The sending address, on account-based networks.
     pub from: AddressPath,
-    /// The wallet that has the destination: the same one, its successor, a colder one, or one that is
-    /// refilled.
+    /// The wallet that owns the destination: the sending wallet itself, its successor, a colder
+    /// wallet, or the wallet being refilled.
     pub to: WalletId,
-    /// The proposal that approved the rotation. `None` for what the policy allows, and for a refill,
-    /// whose own proposal is in the request.
+    /// The proposal that approved the key rotation. `None` if the policy authorizes the transfer,
+    /// and for a refill, whose proposal is in its [`TransferRequest`].
     pub rotation: Option<ProposalId>,
-    /// The UTXOs to spend. Empty on networks with accounts, and for a refill, which can spend any.
+    /// The UTXOs to spend. Empty on account-based networks, and for a refill, which may spend any.
     pub utxos: Vec<OutPoint>,
-    /// The call whose allowance this internal transfer grants or revokes. It moves nothing then.
+    /// The contract call whose token allowance this transfer grants or revokes. If set, the
+    /// transfer moves no funds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows: Option<TransferId>,
 }
@@ -47,55 +51,67 @@ impl From<&InternalRequested> for TransferRequest {
 }
 
 impl TransferRequest {
-    /// See [`InternalTransfer::allows`].
+    /// Returns the contract call whose allowance this transfer grants or revokes. See
+    /// [`InternalTransfer::allows`].
     pub fn allows(&self) -> Option<TransferId> {
         self.internal.as_ref()?.allows
     }
 
-    /// Returns whether somebody requested it as a call. The internal transfers of an allowance call a function too, but don't count.
+    /// Returns whether a user requested this as a contract call.
+    ///
+    /// Internal transfers that grant or revoke an allowance also call a contract, but are excluded.
     pub const fn is_call(&self) -> bool {
         self.intent.call.is_some() && self.internal.is_none()
     }
 
-    /// The wallet's address that pays, on networks with accounts.
+    /// Returns the sending address on account-based networks: the omnibus address, unless an
+    /// internal transfer specifies another.
     pub fn sender(&self) -> AddressPath {
         self.internal.as_ref().map_or(AddressPath::OMNIBUS, |internal| internal.from)
     }
 
-    /// Whether it only joins UTXOs of its wallet. Its destination is a change address of the wallet, so
-    /// everything comes back as change.
+    /// Returns whether this is a UTXO consolidation. Its destination is one of the wallet's own
+    /// change addresses, so everything comes back as change.
     pub fn is_consolidation(&self) -> bool {
         let stays =
             self.internal.as_ref().is_some_and(|internal| internal.to == self.intent.wallet);
         stays && self.intent.network().funds().has_utxos()
     }
 
-    /// Whether the policy or a rotation allows it, and nobody approves it.
+    /// Returns whether this is an internal transfer that the policy or a key rotation authorizes
+    /// without approval.
     pub const fn is_automatic(&self) -> bool {
         self.internal.is_some() && self.proposal.is_none()
     }
 
-    /// Whether its transaction can have change besides what goes to the destination. Sweeps of a
-    /// rotation and moves that join UTXOs have none, because their destination gets everything.
+    /// Returns whether the transaction can have a change output besides the destination.
+    ///
+    /// Rotation transfers and consolidations have none, because the destination receives
+    /// everything.
     pub fn has_change(&self) -> bool {
         self.internal
             .as_ref()
             .is_none_or(|internal| internal.rotation.is_none() && internal.to != self.intent.wallet)
     }
 
-    /// The wallet of ours that gets the money. Signers then derive the destination from that wallet's
-    /// key. Besides internal transfers, this concerns clients' payments from a rotated wallet to their own
-    /// address at its successor, which users make for what is too little for a sweep.
+    /// Returns the receiving wallet if it is one of ours, in which case signers derive the
+    /// destination from that wallet's key.
+    ///
+    /// Besides internal transfers, this covers a withdrawal from a rotated wallet to the same
+    /// account's address in the successor. Users make those for amounts too small for a rotation
+    /// transfer.
     pub fn own_receiver(&self, wallets: &BTreeMap<WalletId, Wallet>) -> Option<WalletId> {
-        // On Lightning, the destination of an internal transfer is a channel or a peer, and no wallet's key gives that. That of an
-        // allowance is a token's contract.
+        // Some destinations can't be derived from a wallet's key: a Lightning channel or peer, and
+        // the token contract of an allowance.
         let has_address = !self.intent.network().has_own_node() && self.allows().is_none();
         let moved_to = self.internal.as_ref().filter(|_| has_address).map(|internal| internal.to);
         moved_to.or_else(|| paid_successor(wallets, &self.intent))
     }
 
-    /// What accounts reserve. For an internal transfer that is only the fee, because the moved funds
-    /// belong to no account.
+    /// Returns the amounts that accounts put on hold for this transfer.
+    ///
+    /// For an internal transfer that is only the max fee, because the funds being moved belong to
+    /// no particular account.
     pub fn held(&self) -> Result<AssetAmounts, Refusal> {
         match self.internal {
             None => self.intent.set_aside(),

@@ -1,8 +1,11 @@
-//! A transfer's life, from the request to the chain.
+//! The [`Transfer`] aggregate: the state machine of an outgoing transfer, from request through
+//! screening, approval and signing to finalization on chain.
 //!
-//! Before the first attempt, there is nothing to sign, and the transfer can simply end. Afterwards a
-//! signature may exist that the log lacks, so the payment could still take effect. Then the transfer
-//! ends only if every signer that was named promises never to sign it, or by what its chain shows.
+//! Withdrawals, internal transfers and batches all use it. An *attempt* is one transaction built
+//! for the transfer. Before the first attempt there is nothing to sign, so the transfer can simply
+//! be closed. After it, a signature may exist that the log doesn't record, and the payment could
+//! still take effect. From then on the transfer ends only on evidence from the chain, or with an
+//! *abstention* (a signed promise never to sign it) from every signer that any attempt named.
 
 mod attempts;
 mod batch;
@@ -33,54 +36,60 @@ use serde::{Deserialize, Serialize};
 #[cfg(test)]
 mod tests;
 
-/// A transfer's life. Closed transfers keep only what a repeated step needs, because every reader
-/// of the log keeps them for a week.
+/// The lifecycle state of a transfer.
+///
+/// A closed transfer retains only what is needed to handle a repeated command, because every reader
+/// of the log keeps it for a week.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Transfer {
+    /// Never requested, or pruned a week after it ended.
     #[default]
     Unknown,
-    /// The policy allows it, and compliance checks it. Nobody is asked to approve it yet.
+    /// The policy allows it, and compliance is screening it. Approval has not started.
     PendingScreening(Box<TransferRequest>),
-    /// The policy allows it, and a quorum is being asked. If the policy refuses, a refusal follows
-    /// in the same entry.
+    /// The policy allows it, and approvers are voting. A request that the policy denies passes
+    /// through this state too, but is refused in the same log entry.
     AwaitingApproval(Box<TransferRequest>),
-    /// The quorum approved it, and no transaction was built yet.
+    /// Approved, but no transaction has been built yet.
     Approved(Box<TransferRequest>),
-    /// A transaction was built, but the log doesn't have it with all signatures.
+    /// The current attempt is built, but the log doesn't have it fully signed.
     Signing(Box<Attempts>),
-    /// The transaction is signed. Only its chain decides from now on.
+    /// The current attempt is signed. From here on, only the chain determines the outcome.
     Signed(Box<Attempts>),
-    /// A node accepted the transaction.
+    /// A node accepted the signed transaction.
     Broadcast(Box<Attempts>),
-    /// The payment is final on its chain, but a reorg can still undo it.
+    /// The payment is confirmed on chain, but a reorg can still undo it.
     Confirmed(Box<ConfirmedPayment>),
+    /// The transfer has ended, and its state can no longer change.
     Closed(ClosedTransfer),
 }
 
 /// How a transfer ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ClosedTransfer {
-    /// The policy or compliance refused it.
+    /// The policy or compliance screening refused it.
     Refused,
     /// Its quorum rejected it.
     Rejected,
-    /// Its initiator withdrew it.
+    /// Its initiator canceled it.
     Canceled,
     /// Its proposal expired.
     Expired,
-    /// It ended without a payment after it was approved, and no signer has signed one.
+    /// It was approved but ended without a payment, and no signer has signed one.
     Failed,
-    /// As [`Self::Failed`], but a signer may have signed a payment that the log lacks.
+    /// Like [`Self::Failed`], except that a signer may have signed a payment that the log lacks.
     Unpaid,
-    /// It was paid.
+    /// It was paid, and the payment is finalized.
     Confirmed,
-    /// A cancellation is final on its chain.
+    /// A cancellation transaction is confirmed on chain.
     CanceledOnChain,
-    /// An officer stopped it.
+    /// A user with an officer role stopped it.
     Stopped,
 }
 
 impl Transfer {
+    /// Returns the state's kebab-case name. Both kinds of failure are `failed`, and a finalized
+    /// transfer is still `confirmed`.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -101,7 +110,7 @@ impl Transfer {
         }
     }
 
-    /// `None` once it is confirmed or closed.
+    /// Returns the request, or `None` if the transfer is unknown, confirmed or closed.
     pub fn request(&self) -> Option<&TransferRequest> {
         match self {
             Self::PendingScreening(request)
@@ -114,7 +123,8 @@ impl Transfer {
         }
     }
 
-    /// `None` before the first attempt, and once it is confirmed or closed.
+    /// Returns the attempts, or `None` before the first attempt and once the transfer is confirmed
+    /// or closed.
     pub fn attempts(&self) -> Option<&Attempts> {
         let (Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts)) = self
         else {
@@ -123,23 +133,28 @@ impl Transfer {
         Some(attempts)
     }
 
-    /// Like [`Self::attempts`], but also returns those of a confirmed payment that a reorg can still undo.
+    /// Like [`Self::attempts`], but also returns the attempts of a confirmed payment that a reorg
+    /// can still undo.
     pub fn watched(&self) -> Option<&Attempts> {
         if let Self::Confirmed(payment) = self { Some(&payment.attempts) } else { self.attempts() }
     }
 
-    /// Whether it was requested, and is neither closed nor finalized.
+    /// Returns whether the transfer exists and is not closed. It remains open between confirmation
+    /// and finalization.
     pub const fn is_open(&self) -> bool {
         !matches!(self, Self::Unknown | Self::Closed(_))
     }
 
-    /// Whether nobody signs anything for it any more, unless a reorg undoes it.
+    /// Returns whether the transfer is confirmed or closed, so that nothing more is signed for it
+    /// unless a reorg undoes it.
     pub const fn is_over(&self) -> bool {
         matches!(self, Self::Confirmed(_) | Self::Closed(_))
     }
 
-    /// `true` if it ended before any signer could sign a payment. Only then does it stop counting towards limits over
-    /// time, because a hostile server can hide a signature and report that the payment has expired.
+    /// Returns whether the transfer ended without any signer having signed a payment.
+    ///
+    /// Only then does it stop counting toward velocity limits. Other failures keep counting,
+    /// because a compromised server could conceal a signature and report that the payment expired.
     pub const fn came_to_nothing(&self) -> bool {
         matches!(
             self,
@@ -154,22 +169,25 @@ impl Transfer {
         )
     }
 
-    /// The id of the current signed transaction. `None` once it is confirmed or closed.
+    /// Returns the txid of the current attempt, or `None` if it is unsigned or the transfer is
+    /// confirmed or closed.
     pub fn transaction(&self) -> Option<&Txid> {
         Some(&self.attempts()?.signed.as_ref()?.transaction)
     }
 
-    /// Returns whether it is approved, and the log has no signed transaction of it.
+    /// Returns whether the transfer is approved but the log has no signed transaction for it yet.
     pub fn awaits_signature(&self) -> bool {
         matches!(self, Self::Approved(_))
             || self.attempts().is_some_and(|attempts| attempts.complete.is_empty())
     }
 
+    /// Returns whether the payment is confirmed, whether or not it is also finalized.
     pub const fn is_confirmed(&self) -> bool {
         matches!(self, Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed))
     }
 
-    /// Refuses because the transfer's state doesn't allow the command.
+    /// Refuses a command that is invalid in the current state. Always returns
+    /// [`ErrorCode::TransferState`].
     pub fn not_now<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             let reason = "there is no such transfer, or it ended more than a week ago";
@@ -186,7 +204,8 @@ impl Transfer {
         Some(attempts)
     }
 
-    /// Returns the next state of a transfer without current attempts. `None` if the log is corrupt.
+    /// Returns the next state of a transfer that has no attempts in flight, or `None` if the log is
+    /// corrupt.
     fn after(self, event: &TransferEvent, time: Timestamp) -> Option<Self> {
         use TransferEvent as E;
         Some(match (self, event) {
@@ -212,7 +231,7 @@ impl Transfer {
             (Self::Confirmed(_), E::Finalized(_)) => Self::Closed(ClosedTransfer::Confirmed),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
 
-            // All other states are before the first attempt.
+            // All remaining states precede the first attempt.
             (Self::PendingScreening(request), E::Cleared(_)) => Self::AwaitingApproval(request),
             (Self::AwaitingApproval(mut request), E::Approved(_)) => {
                 request.approved_at = Some(time);
@@ -239,7 +258,8 @@ impl Transfer {
         })
     }
 
-    /// Returns the next state of a transfer with current attempts. `None` if the log is corrupt.
+    /// Returns the next state of a transfer that has attempts in flight, or `None` if the log is
+    /// corrupt.
     fn after_attempt(self, event: &TransferEvent) -> Option<Self> {
         use TransferEvent as E;
         Some(match (self, event) {
@@ -272,7 +292,7 @@ impl Transfer {
                 Self::Approved(Box::new(TransferRequest { batch_role, ..attempts.request }))
             }
             (_, E::CanceledOnChain(_)) => Self::Closed(ClosedTransfer::CanceledOnChain),
-            // All signers that an attempt named have abstained.
+            // Every signer that any attempt named has abstained, so no signature can exist.
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {
                 Self::Closed(ClosedTransfer::Failed)
             }
@@ -282,6 +302,8 @@ impl Transfer {
     }
 }
 
+/// Decides a new request. If the policy denies it, the request is still recorded, followed by its
+/// refusal.
 fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
     if requested.intent.amount.is_zero() && requested.intent.call.is_none() {
         return ErrorCode::AmountInvalid.refuse("the amount must be more than zero");
@@ -316,13 +338,13 @@ impl Aggregate for Transfer {
             (Self::Confirmed(_), C::Finalize) => Ok(vec![Finalized {}.into()]),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
 
-            // All other states are before the first attempt.
+            // All remaining states precede the first attempt.
             (Self::PendingScreening(_), C::Clear) => Ok(vec![Cleared {}.into()]),
             (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
             (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
             (Self::Approved(request), C::Authorize(attempt)) => request.first_attempt(attempt),
             (Self::Approved(request), C::RaiseMaxFee(raised)) => attempts::raise(request, raised),
-            // There was nothing to sign yet, so nobody has to abstain.
+            // There has been nothing to sign, so no abstentions are needed.
             (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {
                 Ok(vec![Failed { reason, abstentions }.into()])
             }
@@ -345,14 +367,15 @@ impl Aggregate for Transfer {
     fn evolve(&mut self, event: &TransferEvent, time: Timestamp) -> Result<(), Corrupt> {
         use TransferEvent as E;
         let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
-        // The first events leave the transfer in its state.
+        // The first three events update the attempts without a state transition.
         match (self.attempts_mut(), event) {
             (Some(attempts), E::MaxFeeRaised(raised)) => {
                 attempts.request.intent.max_fee = raised.max_fee;
             }
             (Some(attempts), E::CancellationApproved(approved)) => {
                 attempts.cancellation_approved_by = Some(approved.proposal);
-                // Signers refuse a cancellation whose approval has expired. Now they can sign it.
+                // Signers may have refused a cancellation because its approval had expired. With
+                // the new approval they can sign it.
                 attempts.refused.clear();
             }
             (Some(attempts), E::AttemptFound(attempt)) => {

@@ -1,5 +1,7 @@
-//! Remembers what was paid to each destination, so that approvers can be told what is unusual. No
-//! payment is refused because of it.
+//! Payment history by destination, used to warn approvers about unusual withdrawals.
+//!
+//! [`PaidDestinations`] is updated as payments confirm, and yields the [`TransferAnomaly`] values
+//! shown to approvers. They are advisory: no withdrawal is refused because of them.
 
 use crate::{
     Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy,
@@ -8,21 +10,24 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For a day after it came onto the allowlist, approvers are told that a destination is new.
+/// How long after being allowlisted a destination is flagged as new, in seconds.
 const NEW_DESTINATION_S: u64 = 86_400;
 
 /// The destinations of confirmed payments.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PaidDestinations {
-    /// The largest payment to each destination that the allowlist names, by asset.
+    /// The largest payment so far to each explicitly allowlisted destination, by asset.
     largest: BTreeMap<Network, BTreeMap<Address, BTreeMap<Asset, Amount>>>,
-    /// The [`fingerprint`] of each other destination, because clients can have millions of addresses.
+    /// Every other destination, stored only as a [`fingerprint`] because clients can have millions
+    /// of addresses.
     #[serde(deserialize_with = "packed")]
     unlisted: BTreeSet<u64>,
 }
 
-/// The first 8 bytes of a hash of the destination. An attacker could search for an address with a known fingerprint, but a
-/// small payment to their own address would be cheaper, and has the same effect.
+/// Returns the first 8 bytes of a hash of the network and destination.
+///
+/// An attacker could grind an address that collides with a known fingerprint, but a small payment
+/// to that address would be cheaper and have the same effect.
 fn fingerprint(intent: &Intent) -> u64 {
     let parts = [intent.network.name(), intent.destination.as_str()];
     let digest = Digest::tagged("strongroom/paid/v1", &parts);
@@ -30,6 +35,7 @@ fn fingerprint(intent: &Intent) -> u64 {
 }
 
 impl PaidDestinations {
+    /// Records a confirmed payment.
     pub(crate) fn note(&mut self, intent: &Intent, policy: &Policy) {
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| destination.address.is_any()) {
@@ -42,8 +48,8 @@ impl PaidDestinations {
         *largest = (*largest).max(intent.amount);
     }
 
-    /// What is unusual about a payment that is requested at `at`, to a destination that has been on
-    /// the allowlist since `since`.
+    /// Returns the anomalies of a payment requested at `at`. `since` is when its destination was
+    /// added to the allowlist, if it was.
     pub fn unusual(
         &self,
         intent: &Intent,

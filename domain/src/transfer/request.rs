@@ -1,4 +1,8 @@
-//! The request of a transfer, and what has become of it since: its approval and its raised max fee.
+//! [`TransferRequest`]: what a transfer is to pay and how it was authorized.
+//!
+//! It is built from the transfer's first event and carried through every open state, updated when
+//! the transfer is approved, batched or has its max fee raised. An *automatic* transfer is one that
+//! the server starts without approval: a batch, or any internal transfer except a refill.
 
 use super::{
     AttemptAuthorized, BatchRole, Canceled, InternalTransfer, Requested, TransferEvent,
@@ -9,35 +13,40 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
+/// The request behind an open transfer, including later changes such as a raised max fee.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TransferRequest {
+    /// What is to be paid, with the current max fee.
     pub intent: Intent,
-    /// `None` for an internal transfer that nobody approves.
+    /// The user who requested it. `None` for an automatic transfer.
     pub initiator: Option<UserId>,
+    /// The proposal on which approvers vote. `None` for an automatic transfer, or if the policy
+    /// denied the request.
     pub proposal: Option<ProposalId>,
-    /// When it was requested, by the server's clock. `None` for an internal transfer that nobody
-    /// approves, for which no policy rules are evaluated.
+    /// When it was requested, by the server's clock. `None` for an automatic transfer, for which no
+    /// policy rules are evaluated.
     pub at: Option<Timestamp>,
-    /// `None` for an internal transfer that nobody approves.
+    /// The client that owns the paying account. `None` for an automatic transfer.
     pub client: Option<ClientId>,
-    /// The time until which compliance can clear it. `None` if the policy requires no screening.
+    /// The deadline for compliance screening. `None` if the policy requires no screening.
     pub cleared_until: Option<Timestamp>,
-    /// What it was worth when it was requested, if the policy had a price.
+    /// Its value at the time of the request, if a price was available.
     pub priced: Option<Valuation>,
-    /// How long it waits after its approval, in seconds.
+    /// The time lock between approval and signing, in seconds.
     pub delay_s: u64,
-    /// The time of the entry that approved it.
+    /// The timestamp of the log entry that approved it.
     pub approved_at: Option<Timestamp>,
-    /// The max fee that users first approved. The intent's may have been raised since.
+    /// The max fee as originally approved. The one in `intent` may have been raised since.
     pub approved_max_fee: Amount,
-    /// Set for an internal transfer.
+    /// The details of an internal transfer. `None` for any other transfer.
     pub internal: Option<InternalTransfer>,
+    /// Whether it is a batch, a member of one, or neither.
     #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
     pub batch_role: BatchRole,
 }
 
 impl TransferRequest {
-    /// Returns a transfer that the server begins by itself, and that nobody approves.
+    /// Creates the request of an automatic transfer.
     pub(super) const fn without_initiator(intent: Intent) -> Self {
         Self {
             initiator: None,
@@ -55,7 +64,7 @@ impl TransferRequest {
         }
     }
 
-    /// Returns the transfer that an entry with this date requests.
+    /// Creates the request from its event. `time` is the timestamp of the event's log entry.
     pub fn requested(requested: &Requested, time: Timestamp) -> Self {
         Self {
             intent: requested.intent.clone(),
@@ -73,17 +82,17 @@ impl TransferRequest {
         }
     }
 
-    /// What users approved: the intent with its first max fee.
+    /// Returns the intent as users approved it, with the original max fee.
     pub fn approved(&self) -> Intent {
         Intent { max_fee: self.approved_max_fee, ..self.intent.clone() }
     }
 
-    /// When its time lock ends. `None` until it is approved.
+    /// Returns when the time lock ends, or `None` if the transfer is not approved yet.
     pub fn released_at(&self) -> Option<Timestamp> {
         self.approved_at.map(|at| at.plus_seconds(self.delay_s))
     }
 
-    /// Only the initiator can cancel a transfer.
+    /// Decides a cancellation before the first attempt. Only the initiator may cancel.
     pub(super) fn cancel(&self, user: UserId) -> Result<Vec<TransferEvent>, Refusal> {
         if Some(user) == self.initiator {
             Ok(vec![Canceled {}.into()])
@@ -92,6 +101,7 @@ impl TransferRequest {
         }
     }
 
+    /// Decides the first attempt, which must have number 1 and stay within the max fee.
     pub(super) fn first_attempt(
         &self,
         attempt: AttemptAuthorized,

@@ -1,38 +1,41 @@
-//! A wallet's addresses, by their text and by their path. There can be a million, so nobody searches
-//! all of them.
+//! A wallet's derived addresses, indexed by address and by derivation path.
+//!
+//! A wallet can have a million addresses, so no lookup may scan them all.
 
 use super::DerivedAddress;
 use crate::{Address, AddressPath, Branch, state::packed};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
 
-/// Can be read like a map from each address to how it was derived.
+/// The addresses of one wallet. Dereferences to a map from each address to its derivation.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize)]
 #[serde(transparent)]
 pub struct Addresses {
     by_text: BTreeMap<Address, DerivedAddress>,
+    /// The reverse index, rebuilt on deserialization.
     #[serde(skip)]
     by_path: BTreeMap<AddressPath, Address>,
 }
 
 impl Addresses {
-    /// Returns what was known of the address before.
+    /// Adds an address, and returns its previous derivation if it was already present.
     pub fn insert(&mut self, address: Address, derived: DerivedAddress) -> Option<DerivedAddress> {
         self.by_path.insert(derived.path, address.clone());
         self.by_text.insert(address, derived)
     }
 
+    /// Returns the address derived at `path`, if there is one.
     pub fn at(&self, path: AddressPath) -> Option<&Address> {
         self.by_path.get(&path)
     }
 
-    /// The deposit addresses from this index on.
+    /// Returns the deposit addresses with their indexes, in ascending order starting at `index`.
     pub fn deposits_from(&self, index: u32) -> impl Iterator<Item = (u32, &Address)> {
         let range = AddressPath::deposit(index)..=AddressPath::deposit(u32::MAX);
         self.by_path.range(range).map(|(path, address)| (path.index, address))
     }
 
-    /// The index of the branch's next address.
+    /// Returns the index of the next address to derive on `branch`.
     pub(crate) fn next_index(&self, branch: Branch) -> u32 {
         let at = |index| AddressPath { branch, index };
         let last = self.by_path.range(at(0)..=at(u32::MAX)).next_back();

@@ -1,8 +1,9 @@
-//! Balances on networks with accounts, and the account nonces that spend them, if the network has
-//! any. No nonce is reserved for two transfers.
+//! A wallet's funds on account-based networks: balances, reservations and account nonces.
 //!
-//! Each address of a wallet is an account there. Clients' payments leave from the wallet's first
-//! address, and internal transfers collect there what arrives at the others.
+//! Each wallet address is a separate on-chain account. Withdrawals are paid from the wallet's first
+//! address, the omnibus address, and sweeps move deposits there from the others. Before a transfer
+//! is signed, it gets a *reservation*: its amount and max fee and, where the network has them, an
+//! account nonce. No nonce is reserved for two transfers.
 
 use super::{
     event::{
@@ -18,67 +19,70 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-/// What a wallet has on a network with accounts. Each of its addresses is an account there.
+/// A wallet's balances and reservations on an account-based network.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Balance {
-    /// By the address's index. Contains every address that ever received something.
+    /// Every address that has ever received funds, by derivation index.
     addresses: BTreeMap<u32, ChainAccount>,
-    /// By transfer.
+    /// The reservation of each transfer in progress.
     pub reserved: BTreeMap<TransferId, Reservation>,
-    /// Every asset that any address has. Kept, because nobody searches a million addresses.
+    /// Wallet-wide totals of every asset with a nonzero balance, maintained incrementally to avoid
+    /// scanning up to a million addresses.
     everywhere: BTreeMap<Asset, Everywhere>,
 }
 
-/// What all addresses have of one asset.
+/// One asset's balance across all of a wallet's addresses.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Everywhere {
     total: Amount,
-    /// What is free at each address where anything is free, with the address's index. The most comes first.
+    /// The unreserved amount and index of each address that has any, largest amount first.
     free: BTreeSet<(Reverse<Amount>, u32)>,
 }
 
-/// What one address has, and the account nonces that spend it.
+/// The balances and nonces of one address.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ChainAccount {
-    /// Every asset that the address has or had.
+    /// The balance of every asset that the address holds or once held.
     pub assets: BTreeMap<Asset, AssetBalance>,
-    /// The lowest nonce that was never reserved.
+    /// The lowest nonce that has never been reserved.
     pub next_nonce: u64,
-    /// Nonces that were reserved and released. The next transfers take these first, because a gap
-    /// would stop all later ones.
+    /// Nonces that were reserved and then released. New transfers reuse these first, because a
+    /// nonce gap blocks all later transactions.
     pub released: BTreeSet<u64>,
 }
 
-/// An address that never received anything.
+/// The state of an address that has never received funds.
 static EMPTY: ChainAccount =
     ChainAccount { assets: BTreeMap::new(), next_nonce: 0, released: BTreeSet::new() };
 
-/// What an address has of one asset.
+/// One address's balance of one asset, in base units.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AssetBalance {
-    /// Final receipts less final payments.
+    /// Confirmed receipts minus confirmed payments, including what is reserved.
     pub amount: Amount,
-    /// What a reorg took back after it was spent.
+    /// The deficit left when a reorg reversed funds that were already spent. Later receipts cover
+    /// it first.
     pub missing: Amount,
-    /// The last deposit of this asset. `None` once a transfer brings the gas that is needed to collect it.
+    /// The latest deposit of this asset. Reset to `None` by the gas top-up for sweeping that
+    /// deposit.
     pub last: Option<DepositId>,
-    /// What is reserved for all transfers together.
+    /// The total reserved by all transfers.
     held: Amount,
 }
 
-/// What is reserved for a transfer.
+/// The funds and nonce reserved for one transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Reservation {
-    /// The wallet's address that pays.
+    /// The sending address.
     pub from: AddressPath,
-    /// `None` on networks without account nonces.
+    /// The reserved nonce. `None` on networks without account nonces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account_nonce: Option<u64>,
-    /// Whether the wallet's omnibus address pays the network, and `from` only the amount.
+    /// Whether the omnibus address pays the network fee, so that `from` pays only the amount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_pays_fee: bool,
-    /// Payment and max fee, by asset.
+    /// The amount plus the max fee, by asset.
     pub sums: AssetAmounts,
 }
 
@@ -89,23 +93,24 @@ impl Reservation {
         Self { from, account_nonce, own_pays_fee, sums }
     }
 
-    /// The wallet's address that pays in this asset.
+    /// Returns the address that is debited for `asset`.
     fn payer(&self, asset: Asset) -> AddressPath {
         if self.own_pays_fee && asset.is_native() { AddressPath::OMNIBUS } else { self.from }
     }
 }
 
 impl AssetBalance {
+    /// Returns the total reserved by all transfers.
     pub const fn held(self) -> Amount {
         self.held
     }
 
-    /// What is not reserved.
+    /// Returns the unreserved balance.
     pub fn free(self) -> Amount {
         self.amount.saturating_sub(self.held)
     }
 
-    /// Covers first what a reorg took back after it was spent.
+    /// Credits `amount`, covering any deficit in `missing` first.
     fn grow(&mut self, amount: Amount) -> Option<()> {
         let covered = amount.min(self.missing);
         self.missing = self.missing.checked_sub(covered)?;
@@ -113,7 +118,7 @@ impl AssetBalance {
         Some(())
     }
 
-    /// What isn't there any more is missing, until later receipts cover it.
+    /// Debits `amount`. Whatever exceeds the balance is added to `missing`.
     fn shrink(&mut self, amount: Amount) -> Option<()> {
         let available = amount.min(self.amount);
         self.amount = self.amount.checked_sub(available)?;
@@ -133,16 +138,19 @@ impl AssetBalance {
 }
 
 impl ChainAccount {
+    /// Returns the balance of `asset`, which is zero if the address never held it.
     pub fn balance_in(&self, asset: Asset) -> AssetBalance {
         self.assets.get(&asset).copied().unwrap_or_default()
     }
 
-    /// The nonce that the next transfer takes.
+    /// Returns the nonce for the next transfer: the lowest released one, or else the next unused
+    /// one.
     pub fn lowest_nonce(&self) -> u64 {
         self.released.first().copied().unwrap_or(self.next_nonce)
     }
 
-    /// Returns `None` if this is not the next nonce, which means that the log is corrupt.
+    /// Marks a nonce as reserved. Returns `None` if it is neither released nor next, which means
+    /// the log is corrupt.
     fn take_nonce(&mut self, nonce: u64) -> Option<()> {
         if !self.released.remove(&nonce) {
             if nonce != self.next_nonce {
@@ -155,47 +163,51 @@ impl ChainAccount {
 }
 
 impl Balance {
+    /// Returns the state of an address, which is empty if it never received funds.
     pub fn at(&self, address: AddressPath) -> &ChainAccount {
         self.addresses.get(&address.index).unwrap_or(&EMPTY)
     }
 
-    /// Every address that ever received something.
+    /// Returns every address that has ever received funds.
     pub fn addresses(&self) -> impl Iterator<Item = (AddressPath, &ChainAccount)> {
         self.addresses.iter().map(|(index, account)| (AddressPath::deposit(*index), account))
     }
 
-    /// What the wallet's omnibus address has of an asset.
+    /// Returns the omnibus address's balance of `asset`.
     pub fn balance_in(&self, asset: Asset) -> AssetBalance {
         self.at(AddressPath::OMNIBUS).balance_in(asset)
     }
 
-    /// The nonce that the next transfer from the wallet's omnibus address takes.
+    /// Returns the nonce for the next transfer from the omnibus address.
     pub fn lowest_nonce(&self) -> u64 {
         self.at(AddressPath::OMNIBUS).lowest_nonce()
     }
 
-    /// What all addresses have of an asset together.
+    /// Returns the balance of `asset` across all addresses, reserved or not.
     pub fn total(&self, asset: Asset) -> Amount {
         self.everywhere.get(&asset).map_or(Amount::ZERO, |everywhere| everywhere.total)
     }
 
-    /// Every asset that any address has.
+    /// Returns every asset with a nonzero balance at any address.
     pub fn assets(&self) -> impl Iterator<Item = Asset> {
         self.everywhere.keys().copied()
     }
 
-    /// The addresses at which some of an asset is free, and how much, the most first.
+    /// Returns each address that has an unreserved balance of `asset`, with that amount, largest
+    /// first.
     pub fn free_at(&self, asset: Asset) -> impl Iterator<Item = (AddressPath, Amount)> {
         let free = self.everywhere.get(&asset).into_iter().flat_map(|everywhere| &everywhere.free);
         free.map(|(Reverse(amount), index)| (AddressPath::deposit(*index), *amount))
     }
 
-    /// How many moves it takes to collect everything that is free.
+    /// Returns the number of transfers needed to move all unreserved funds: one per address and
+    /// asset.
     pub fn moves(&self) -> usize {
         self.everywhere.values().map(|everywhere| everywhere.free.len()).sum()
     }
 
-    /// A copy of this address and the wallet's own only, without reservations and the sums of all addresses.
+    /// Returns a copy containing only `address` and the omnibus address, without the reservation
+    /// list or wallet-wide totals.
     pub(super) fn only(&self, address: AddressPath) -> Self {
         let both = [AddressPath::OMNIBUS, address];
         let addresses = both.map(|at| (at.index, self.at(at).clone())).into();
@@ -208,7 +220,8 @@ impl Balance {
         })
     }
 
-    /// Notes for which deposit at this address a transfer brings gas.
+    /// If `transfer` is the gas top-up for a latest deposit at `address`, clears that deposit from
+    /// [`AssetBalance::last`].
     pub(super) fn note_gas(&mut self, transfer: TransferId, address: AddressPath) {
         let account = self.addresses.get_mut(&address.index);
         for balance in account.into_iter().flat_map(|account| account.assets.values_mut()) {
@@ -220,8 +233,8 @@ impl Balance {
         self.addresses.entry(address.index).or_default()
     }
 
-    /// Changes what an address has of an asset. Returns `None` if that isn't possible, which means
-    /// that the log is corrupt.
+    /// Applies `change` to one balance and updates the wallet-wide totals. Returns `None` if the
+    /// change fails, which means the log is corrupt.
     fn change(
         &mut self,
         at: AddressPath,
@@ -245,8 +258,8 @@ impl Balance {
         Some(())
     }
 
-    /// Changes the balance of each of these assets at the address that pays in it. Returns `None` if
-    /// one doesn't allow that, which means that the log is corrupt.
+    /// Applies `change` for each asset in `sums`, at the address that pays that asset. Returns
+    /// `None` if any change fails, which means the log is corrupt.
     fn change_sums(
         &mut self,
         reservation: &Reservation,
@@ -258,15 +271,15 @@ impl Balance {
         })
     }
 
-    /// Returns `None` if nothing is reserved for the transfer, which means that the log is corrupt.
+    /// Removes a transfer's reservation. Returns `None` if it has none, which means the log is
+    /// corrupt.
     fn release(&mut self, transfer: TransferId) -> Option<Reservation> {
         let reservation = self.reserved.remove(&transfer)?;
         self.change_sums(&reservation, &reservation.sums, AssetBalance::release)?;
         Some(reservation)
     }
 
-    /// Returns `None` if something is already reserved for the transfer, which means that the log
-    /// is corrupt.
+    /// Returns `None` if the transfer already has a reservation, which means the log is corrupt.
     fn add_reservation(&mut self, transfer: TransferId, reservation: Reservation) -> Option<()> {
         self.change_sums(&reservation, &reservation.sums, AssetBalance::reserve)?;
         self.reserved.insert(transfer, reservation).is_none().then_some(())
@@ -289,6 +302,8 @@ impl Balance {
         Ok(vec![reversed.into()])
     }
 
+    /// Decides a new reservation, which must take the lowest available nonce and fit the unreserved
+    /// balance. Repeating an identical reservation is a no-op.
     pub(super) fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let wanted = Reservation::from_event(&reserved);
         if let Some(reservation) = self.reserved.get(&reserved.transfer) {
@@ -320,8 +335,8 @@ impl Balance {
         Ok(vec![reserved.into()])
     }
 
-    /// Whether another transfer from the same address has a later nonce, so that it can't confirm
-    /// before this one's is used.
+    /// Returns whether another transfer from the same address holds a later nonce, and so can't
+    /// confirm until this transfer's nonce is used.
     pub(super) fn is_waited_for(&self, transfer: TransferId) -> bool {
         let reservation = self.reserved.get(&transfer);
         reservation.is_some_and(|reservation| {
@@ -332,6 +347,7 @@ impl Balance {
         })
     }
 
+    /// Decides an increase of an existing reservation, which must fit the unreserved balance.
     pub(super) fn raise(&self, raised: ReservationRaised) -> Result<Vec<WalletEvent>, Refusal> {
         let reservation = self.reservation(raised.transfer)?;
         let before = |asset: &Asset| reservation.sums.get(asset).copied().unwrap_or_default();
@@ -351,12 +367,14 @@ impl Balance {
         Ok(vec![raised.into()])
     }
 
-    /// `skipped.next` is the lowest nonce that no final transaction has used, as a node says.
+    /// Decides to skip nonces that were used externally. `skipped.next` is the lowest nonce that no
+    /// confirmed transaction has used, as reported by a node.
     pub(super) fn skip(&self, skipped: AccountNoncesSkipped) -> Vec<WalletEvent> {
         let is_news = skipped.next > self.at(skipped.from).lowest_nonce();
         is_news.then(|| skipped.into()).into_iter().collect()
     }
 
+    /// Applies an event. Returns `None` if it doesn't fit, which means the log is corrupt.
     pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         use WalletEvent as E;
         match event {

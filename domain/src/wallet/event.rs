@@ -1,7 +1,9 @@
-//! The events of a wallet.
+//! The events of the [`Wallet`](super::Wallet) aggregate, and the value types they carry.
 //!
-//! On networks with outputs, a transfer reserves UTXOs. On those with accounts, it reserves a part of
-//! the balance, and on some an account nonce. All of them use the events that are named after the nonce.
+//! Before a transfer is signed, the funds it will spend are *reserved* so that no other transfer
+//! can use them. On UTXO networks it reserves whole UTXOs (the `Utxo…` events). On account-based
+//! networks it reserves part of the balance and, where the network has them, an account nonce (the
+//! `Funds…` and `Balance…` events). Amounts are in base units.
 
 use super::{funds::SpentFunds, tier::Tier};
 use crate::{
@@ -15,136 +17,166 @@ use std::{fmt, str::FromStr};
 events! {
     WalletEvent:
 
+    /// The wallet was created.
     pub struct Created = "wallet.created" {
+        /// The network on which it holds funds.
         pub network: Network,
+        /// The key from which its addresses are derived.
         pub key: KeyId,
+        /// Whether it is hot, warm or cold.
         pub tier: Tier,
     }
 
+    /// A deposit or change address was derived.
     pub struct AddressDerived = "wallet.address-derived" {
-        /// In its canonical spelling.
+        /// The address in canonical form.
         pub address: Address,
-        /// How to derive it from the wallet's key.
+        /// Its derivation path from the wallet's key.
         pub path: AddressPath,
-        /// The account that gets deposits to this address. `None` only for change addresses.
+        /// The account credited with deposits to this address. `None` only for change addresses.
         pub account: Option<AccountId>,
     }
 
-    /// The wallet can spend another UTXO.
+    /// A confirmed UTXO was added to the wallet.
     pub struct UtxoAdded = "wallet.utxo-added" {
+        /// The new UTXO.
         pub utxo: Utxo,
     }
 
-    /// A reorg removed a UTXO.
+    /// A UTXO was removed, by a reorg or because an external transaction spent it.
     pub struct UtxoRemoved = "wallet.utxo-removed" {
+        /// The removed UTXO.
         pub outpoint: OutPoint,
     }
 
-    /// UTXOs are reserved for a transfer.
+    /// UTXOs were reserved for a transfer.
     pub struct UtxosReserved = "wallet.utxos-reserved" {
+        /// The only transfer that may spend them.
         pub transfer: TransferId,
+        /// The reserved UTXOs.
         pub outpoints: Vec<OutPoint>,
     }
 
     /// The transfer ended without a payment, so its UTXOs are free again.
     pub struct UtxosReleased = "wallet.utxos-released" {
+        /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
-    /// A final transaction has spent the transfer's UTXOs.
+    /// A confirmed transaction spent the transfer's reserved UTXOs.
     pub struct UtxosSpent = "wallet.utxos-spent" {
+        /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
-    /// The balance grew.
+    /// An address on an account-based network received funds.
     pub struct FundsReceived = "wallet.funds-received" {
+        /// The deposit that brought the funds.
         pub deposit: DepositId,
-        /// The wallet's address that received them.
+        /// The receiving address.
         pub path: AddressPath,
+        /// The asset received.
         pub asset: Asset,
+        /// The amount received.
         pub amount: Amount,
     }
 
-    /// A reorg took back part of the balance.
+    /// A reorg reversed an earlier receipt of funds.
     pub struct FundsReversed = "wallet.funds-reversed" {
+        /// The deposit that was reversed.
         pub deposit: DepositId,
-        /// The wallet's address that had received them.
+        /// The address that had received the funds.
         pub path: AddressPath,
+        /// The asset of the deposit.
         pub asset: Asset,
+        /// The amount reversed.
         pub amount: Amount,
     }
 
-    /// Part of the balance is reserved for a transfer, and an account nonce if the network has them.
+    /// Part of the balance was reserved for a transfer, along with an account nonce if the network
+    /// has them.
     pub struct BalanceReserved = "wallet.balance-reserved" {
+        /// The transfer that holds the reservation.
         pub transfer: TransferId,
-        /// The wallet's address that pays.
+        /// The sending address.
         pub from: AddressPath,
-        /// `None` on networks without account nonces.
+        /// The reserved nonce. `None` on networks without account nonces.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub account_nonce: Option<u64>,
-        /// Whether the wallet's omnibus address pays the network, and `from` only the amount.
+        /// Whether the omnibus address pays the network fee, so that `from` pays only the amount.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub own_pays_fee: bool,
-        /// Payment and max fee, by asset.
+        /// The amount plus the max fee, by asset.
         pub sums: AssetAmounts,
     }
 
-    /// More of the balance is reserved, because the transfer's max fee was raised.
+    /// A balance reservation was increased because the transfer's max fee was raised.
     pub struct ReservationRaised = "wallet.reservation-raised" {
+        /// The transfer that holds the reservation.
         pub transfer: TransferId,
-        /// The new totals: payment and raised max fee, by asset.
+        /// The new totals: the amount plus the raised max fee, by asset.
         pub sums: AssetAmounts,
     }
 
-    /// The transfer ended without a payment, so what was reserved for it is free again.
+    /// The transfer ended without a payment, so its reserved balance and nonce are free again.
     pub struct BalanceReleased = "wallet.balance-released" {
+        /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
-    /// A final transaction has used what was reserved, and the balance shrank.
+    /// A confirmed transaction consumed the transfer's reservation and reduced the balance.
     pub struct BalanceSpent = "wallet.balance-spent" {
+        /// The transfer that held the reservation.
         pub transfer: TransferId,
-        /// Payment and fee, by asset.
+        /// The amount paid plus the actual fee, by asset.
         pub spent: AssetAmounts,
     }
 
-    /// Others have used nonces of the account, as a quorum confirmed. Transfers skip these.
+    /// A quorum attested that external transactions used some of an address's nonces. Later
+    /// transfers skip them.
     pub struct AccountNoncesSkipped = "wallet.account-nonces-skipped" {
-        /// The wallet's address whose nonces they are.
+        /// The address whose nonces were used.
         pub from: AddressPath,
-        /// The lowest nonce that no final transaction has used.
+        /// The lowest nonce that no confirmed transaction has used.
         pub next: u64,
     }
 
-    /// A reorg undid the transaction that spent the reservation, so everything is
-    /// reserved again.
+    /// A reorg undid the transaction that spent a reservation, so the funds are reserved again.
     pub struct ReservationRestored = "wallet.reservation-restored" {
+        /// The reverted transfer.
         pub transfer: TransferId,
-        /// What the undone transaction had spent.
+        /// The funds that the reverted transaction had spent.
         pub spent: SpentFunds,
     }
 
-    /// A quorum approved that everything moves to a successor with another key.
+    /// A quorum approved a key rotation: all funds move to a successor wallet with a different key.
     pub struct RotationApproved = "wallet.rotation-approved" {
+        /// The approved terms.
         pub rotation: Rotation,
+        /// The proposal that approved them.
         pub proposal: ProposalId,
+        /// The user who proposed the rotation.
         pub initiator: UserId,
     }
 
-    /// An internal transfer to another wallet of ours is final. Events of the same entry change what both have.
+    /// An internal transfer to another of our wallets was confirmed and posted to the ledger. Other
+    /// events in the same log entry update the two wallets' funds.
     pub struct TransferPosted = "wallet.transfer-posted" {
+        /// The internal transfer.
         pub transfer: TransferId,
+        /// The asset that moved.
         pub asset: Asset,
-        /// From this wallet's account in the ledger to the other one's.
+        /// The journal entries from this wallet's ledger account to the receiving wallet's.
         pub entries: Vec<JournalEntry>,
     }
 }
 
-/// An output of a transaction.
+/// A reference to a transaction output, written as `txid:vout`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OutPoint {
-    /// Parsing an outpoint requires 64 lowercase hex digits here.
+    /// The transaction ID. Parsing an outpoint requires it to be 64 lowercase hex digits.
     pub txid: Txid,
+    /// The index of the output in the transaction.
     pub vout: u32,
 }
 
@@ -176,23 +208,24 @@ as_text!(OutPoint);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Utxo {
+    /// The output's location on chain.
     pub outpoint: OutPoint,
-    /// Of native coins, in base units.
+    /// The amount of the native asset, in base units.
     pub amount: Amount,
-    /// What the output has besides, on networks whose outputs can have tokens.
+    /// The tokens that the output also holds, on networks that support that.
     #[serde(default, skip_serializing_if = "AssetAmounts::is_empty")]
     pub tokens: AssetAmounts,
-    /// The wallet's address that received it.
+    /// The wallet address that received it.
     pub path: AddressPath,
 }
 
 impl Utxo {
-    /// A UTXO without tokens.
+    /// Creates a UTXO without tokens.
     pub const fn new(outpoint: OutPoint, amount: Amount, path: AddressPath) -> Self {
         Self { outpoint, amount, tokens: AssetAmounts::new(), path }
     }
 
-    /// What it has of an asset.
+    /// Returns the amount of `asset` that this UTXO holds.
     pub fn amount_in(&self, asset: Asset) -> Amount {
         if asset.is_native() {
             self.amount
@@ -201,25 +234,25 @@ impl Utxo {
         }
     }
 
-    /// What it has of every asset. `native` is its network's.
+    /// Returns the amount of every asset in this UTXO. `native` is the network's native asset.
     pub fn sums(&self, native: Asset) -> AssetAmounts {
         let tokens = self.tokens.iter().map(|(asset, amount)| (*asset, *amount));
         tokens.chain([(native, self.amount)]).collect()
     }
 }
 
-/// Where everything in a wallet goes, and who pays for it.
+/// The terms of a key rotation: where a wallet's funds go, and who pays the fees.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rotation {
-    /// The wallet that is rotated.
+    /// The wallet being retired.
     pub wallet: WalletId,
-    /// On the same network, with another key.
+    /// The wallet that receives the funds. It is on the same network and has a different key.
     pub successor: WalletId,
-    /// The account that pays the network's fees. It belongs to the institution, never to a client.
+    /// The account that pays the network fees. It belongs to the institution, never to a client.
     pub fee_account: AccountId,
-    /// The highest fee of one sweep, in base units of the native asset.
+    /// The max fee of each rotation transfer, in base units of the native asset.
     pub max_fee: Amount,
-    /// The highest cost of all sweeps together, in base units of the native asset.
+    /// The fee budget for all rotation transfers together, in base units of the native asset.
     pub fee_total: Amount,
 }

@@ -1,5 +1,8 @@
-//! The UTXOs that a wallet can spend, by outpoint and by what they have of each asset. There can be a
-//! million, so nobody searches, sorts or adds up all of them for one payment.
+//! A wallet's *free* UTXOs, those not reserved for a transfer, indexed by outpoint and by amount of
+//! each asset.
+//!
+//! A wallet can have a million UTXOs, so planning a payment must not scan, sort or sum them all.
+//! Instead, `FreeUtxos::for_transfer` extracts a bounded set of candidates for coin selection.
 
 use super::{OutPoint, Utxo};
 use crate::{Amount, Asset, Refusal, Txid, transfer::TransferRequest};
@@ -10,8 +13,9 @@ use std::{
     ops::Deref,
 };
 
-/// Can be read like a map by outpoint. Snapshots contain only the list of UTXOs, because the rest follows
-/// from it.
+/// A wallet's unreserved UTXOs. Dereferences to a map keyed by outpoint.
+///
+/// Snapshots store only the list of UTXOs; the indexes are rebuilt on deserialization.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct FreeUtxos {
     by_outpoint: BTreeMap<OutPoint, Utxo>,
@@ -19,27 +23,27 @@ pub struct FreeUtxos {
     tokens: BTreeMap<Asset, ByAmount>,
 }
 
-/// What UTXOs have of one asset.
+/// The UTXOs that hold one asset, ordered by amount, with their total.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 struct ByAmount {
     sum: Amount,
     largest_first: BTreeSet<(Reverse<Amount>, OutPoint)>,
 }
 
-/// More UTXOs than a transaction can spend: nodes relay at most 400 000 weight units, and an input
-/// has at least 230.
+/// An upper bound on the inputs of a transaction: nodes relay at most 400,000 weight units, and an
+/// input weighs at least 230.
 const MAX_INPUTS: usize = 2_000;
 
-/// How many UTXOs a payment can choose from besides those that it needs, to avoid change.
+/// The number of candidates offered beyond those needed, so that coin selection can avoid change.
 const EXTRA_UTXOS: usize = 100;
 
-/// Where the UTXOs with this amount begin in the order by amount.
+/// Returns the lowest index key with this amount, for use as a range bound.
 fn first_with(amount: Amount) -> (Reverse<Amount>, OutPoint) {
     (Reverse(amount), OutPoint { txid: "".into(), vout: 0 })
 }
 
 impl ByAmount {
-    /// Returns `None` if the sum would be above 2^128.
+    /// Returns `None` if the total would overflow.
     fn insert(&mut self, amount: Amount, outpoint: &OutPoint) -> Option<()> {
         self.sum = self.sum.checked_add(amount)?;
         self.largest_first.insert((Reverse(amount), outpoint.clone()));
@@ -54,8 +58,8 @@ impl ByAmount {
 }
 
 impl FreeUtxos {
-    /// Builds each large map at once, which takes less memory than inserting one UTXO after the other. Returns `None`
-    /// if a sum would be above 2^128.
+    /// Bulk-builds the large indexes, which takes less memory than inserting UTXOs one at a time.
+    /// Returns `None` if a total would overflow.
     fn from_list(utxos: Vec<Utxo>) -> Option<Self> {
         let sum = |sum: Amount, utxo: &Utxo| sum.checked_add(utxo.amount);
         let by_amount = |utxo: &Utxo| (Reverse(utxo.amount), utxo.outpoint.clone());
@@ -73,27 +77,27 @@ impl FreeUtxos {
         Some(Self { by_outpoint, native, tokens })
     }
 
-    /// The UTXOs that have this asset. `None` if no UTXO has this token.
+    /// Returns the index for `asset`, or `None` for a token that no UTXO holds.
     fn by_amount(&self, asset: Asset) -> Option<&ByAmount> {
         if asset.is_native() { Some(&self.native) } else { self.tokens.get(&asset) }
     }
 
-    /// What all UTXOs have of an asset together.
+    /// Returns the total of `asset` across all free UTXOs.
     pub fn sum(&self, asset: Asset) -> Amount {
         self.by_amount(asset).map_or(Amount::ZERO, |utxos| utxos.sum)
     }
 
-    /// The tokens that any UTXO has.
+    /// Returns every token that at least one free UTXO holds.
     pub fn tokens(&self) -> impl Iterator<Item = Asset> {
         self.tokens.keys().copied()
     }
 
-    /// The UTXOs with the most native coins first.
+    /// Returns the UTXOs in descending order of their native amount.
     pub fn largest_first(&self) -> impl Iterator<Item = &Utxo> {
         self.utxos(self.native.largest_first.iter())
     }
 
-    /// The UTXOs with more native coins than this, the smallest first.
+    /// Returns the UTXOs whose native amount exceeds `amount`, smallest first.
     pub fn smallest_above(&self, amount: Amount) -> impl Iterator<Item = &Utxo> {
         self.utxos(self.native.largest_first.range(..first_with(amount)).rev())
     }
@@ -105,10 +109,13 @@ impl FreeUtxos {
         outpoints_by_amount.filter_map(|(_, outpoint)| self.by_outpoint.get(outpoint))
     }
 
-    /// The UTXOs from which a payment is planned: those with the most of each asset that it takes,
-    /// until they cover it, and some that are not above its amount. It must spend an output of each
-    /// transaction in `needed` (`cancellation.rs` says why). An internal transfer that nobody approves
-    /// gets those that it was requested for.
+    /// Returns the candidates for a transfer's coin selection.
+    ///
+    /// For each asset that the transfer spends, these are the largest UTXOs until it is covered,
+    /// plus some extras. Some UTXOs no larger than the payment's amount are added, as is one output
+    /// of each transaction in `needed`, which the payment must spend (`cancellation.rs` explains
+    /// why). An automatic internal transfer gets exactly the UTXOs in its request that are still
+    /// free.
     pub(super) fn for_transfer(
         &self,
         request: &TransferRequest,
@@ -149,14 +156,14 @@ impl FreeUtxos {
         Ok(chosen)
     }
 
-    /// Whether the sums stay below 2^128 with this UTXO.
+    /// Returns whether this UTXO can be added without overflowing any total.
     pub(super) fn has_room_for(&self, utxo: &Utxo) -> bool {
         let fits = |asset: &Asset, amount| self.sum(*asset).checked_add(amount).is_some();
         self.native.sum.checked_add(utxo.amount).is_some()
             && utxo.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
     }
 
-    /// Returns `None` and changes nothing if the UTXO is here already, or a sum would be above 2^128.
+    /// Returns `None` and changes nothing if the UTXO is already present or a total would overflow.
     pub(super) fn insert(&mut self, utxo: Utxo) -> Option<()> {
         if self.by_outpoint.contains_key(&utxo.outpoint) || !self.has_room_for(&utxo) {
             return None;
@@ -169,7 +176,7 @@ impl FreeUtxos {
         Some(())
     }
 
-    /// Returns `None` if the UTXO isn't here.
+    /// Returns `None` if the UTXO is not present.
     pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
         let utxo = self.by_outpoint.remove(outpoint)?;
         self.native.remove(utxo.amount, outpoint)?;
@@ -260,7 +267,8 @@ mod tests {
         }
         let needed = utxo(7).outpoint.txid;
         let chosen = free.for_transfer(&payment(1_000), &[&needed].into()).unwrap();
-        // The largest covers it. There are also 100 extra ones, 100 up to its amount, and the needed one.
+        // The largest UTXO covers the payment. Add 100 extras, 100 up to the payment's amount, and
+        // the required one.
         assert_eq!(chosen.len(), 202);
         for units in [5_000, 1_000, 7] {
             assert!(chosen.contains_key(&utxo(units).outpoint), "{units}");
@@ -281,7 +289,7 @@ mod tests {
         let mut request = payment(500);
         request.intent.asset = usdx;
         let chosen = free.for_transfer(&request, &BTreeSet::new()).unwrap();
-        // Two have enough of the token, and one pays the fee. There are 100 extra ones for each.
+        // Two UTXOs cover the token and one covers the fee, plus 100 extras for each asset.
         assert_eq!(chosen.len(), 203);
         for units in [5_000, 300, 299] {
             assert!(chosen.contains_key(&utxo(units).outpoint), "{units}");

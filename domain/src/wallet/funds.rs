@@ -1,5 +1,9 @@
-//! What a wallet can spend: UTXOs on networks with outputs, and balances on networks with accounts,
-//! some of which have account nonces. Nothing is reserved for two transfers.
+//! A wallet's spendable funds, with one interface over UTXO and account-based networks.
+//!
+//! Before a transfer is signed, it gets a *reservation*: specific UTXOs, or part of a balance and
+//! possibly an account nonce. Nothing is ever reserved for two transfers. The reservation is spent
+//! when the transfer confirms, released if it fails, and restored after a reorg. All of a
+//! transfer's *attempts* (alternative transactions) draw on the same reservation.
 
 use super::{
     balance::{Balance, Reservation},
@@ -16,49 +20,55 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A wallet's funds, in the model that its network uses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Funds {
+    /// The funds on a UTXO network.
     Utxos(UtxoSet),
-    /// On networks with accounts, with or without account nonces.
+    /// The funds on an account-based network, with or without account nonces.
     Balance(Balance),
 }
 
-/// The final UTXOs of a wallet.
+/// A wallet's confirmed UTXOs.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UtxoSet {
+    /// The UTXOs that no transfer has reserved.
     pub free: FreeUtxos,
-    /// The UTXOs that only this transfer can spend.
+    /// The UTXOs reserved for each transfer, which no other transfer may spend.
     pub reserved: BTreeMap<TransferId, BTreeMap<OutPoint, Utxo>>,
-    /// UTXOs that a reorg removed while they were reserved or spent. If the chain has them
-    /// again, they are not free.
+    /// UTXOs that a reorg removed while they were reserved or spent. If they reappear on chain,
+    /// they must not become free.
     pub gone: BTreeSet<OutPoint>,
 }
 
-/// Something that a chain lets at most one transaction use. Two attempts that share it exclude each
-/// other.
+/// A resource that the chain lets at most one transaction consume. Two attempts that share one are
+/// mutually exclusive.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConflictKey {
+    /// A UTXO.
     Output(OutPoint),
-    /// A nonce of the wallet's account.
+    /// An account nonce of the sending address.
     Nonce(u64),
-    /// The payment's receipt, which belongs to one transfer and can't exist twice: on Solana an account that
-    /// the transaction creates, on Lightning the hash by which the payee is paid.
+    /// A per-transfer receipt that can't exist twice: on Solana, an account that the transaction
+    /// creates; on Lightning, the payment hash.
     Receipt(Address),
-    /// The transaction itself, by its id. Attempts share nothing, so each must expire before the next.
+    /// The transaction itself, by ID. Attempts then share nothing, so each must expire before the
+    /// next.
     Transaction(Txid),
 }
 
-/// What was reserved for a transfer, and its transaction has spent.
+/// A reservation that a confirmed transaction spent, retained so that a reorg can restore it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SpentFunds {
+    /// The UTXOs that were reserved.
     Utxos(Vec<Utxo>),
     /// Part of the balance, and an account nonce if the network has them.
     Nonce(Reservation),
 }
 
-/// The sum of each token in these UTXOs. The largest amount on overflow.
+/// Returns the total of each token in these UTXOs, saturating on overflow.
 pub(crate) fn tokens_in<'a>(utxos: impl Iterator<Item = &'a Utxo>) -> AssetAmounts {
     let mut sums = AssetAmounts::new();
     for (asset, amount) in utxos.flat_map(|utxo| &utxo.tokens) {
@@ -77,8 +87,10 @@ impl Funds {
         }
     }
 
-    /// Whether exactly this is reserved for the transfer: the same UTXOs with the same amounts, or at
-    /// least this amount of native coins, with the same account nonce if the network has them.
+    /// Returns whether what a transaction consumes, `takes`, matches the transfer's reservation.
+    ///
+    /// On UTXO networks the outpoints and amounts must be identical. On account-based networks the
+    /// reservation must cover the native amount, and have the same nonce if the network has them.
     pub fn has_reserved(&self, id: TransferId, takes: &BTreeMap<ConflictKey, Amount>) -> bool {
         match self {
             Self::Utxos(utxos) => utxos.reserved.get(&id).is_some_and(|reservation| {
@@ -103,7 +115,7 @@ impl Funds {
         }
     }
 
-    /// Refuses on networks with accounts.
+    /// Returns the UTXO set, or [`ErrorCode::WalletState`] on an account-based network.
     pub fn utxos(&self) -> Result<&UtxoSet, Refusal> {
         match self {
             Self::Utxos(utxos) => Ok(utxos),
@@ -111,7 +123,7 @@ impl Funds {
         }
     }
 
-    /// Refuses on networks with outputs.
+    /// Returns the balances, or [`ErrorCode::WalletState`] on a UTXO network.
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
@@ -121,8 +133,8 @@ impl Funds {
         }
     }
 
-    /// What transfers can spend of an asset. On networks with accounts, that is only what the
-    /// wallet's omnibus address has.
+    /// Returns the unreserved amount of `asset` available to withdrawals. On account-based
+    /// networks, only the omnibus address counts.
     pub fn free(&self, asset: Asset) -> Amount {
         match self {
             Self::Utxos(utxos) => utxos.free.sum(asset),
@@ -130,7 +142,8 @@ impl Funds {
         }
     }
 
-    /// Every asset that the wallet has. `native` is the one in which its network's fees are paid.
+    /// Returns every asset that the wallet holds. On UTXO networks this always includes `native`,
+    /// the network's native asset.
     pub fn assets(&self, native: Asset) -> BTreeSet<Asset> {
         match self {
             Self::Utxos(utxos) => {
@@ -142,7 +155,7 @@ impl Funds {
         }
     }
 
-    /// All that the wallet has of an asset, reserved or not. The largest amount on overflow.
+    /// Returns the wallet's total of `asset`, reserved or not, saturating on overflow.
     pub fn total(&self, asset: Asset) -> Amount {
         match self {
             Self::Utxos(utxos) => {
@@ -156,8 +169,10 @@ impl Funds {
         }
     }
 
-    /// A copy of what an approved transfer can spend. If it pays with UTXOs, it must spend an output
-    /// of each transaction in `needed`.
+    /// Returns a small copy of these funds with only what is needed to plan an approved transfer.
+    ///
+    /// On UTXO networks the transfer must spend an output of each transaction in `needed`, so the
+    /// copy includes one.
     pub fn for_transfer(
         &self,
         request: &TransferRequest,
@@ -172,7 +187,7 @@ impl Funds {
         })
     }
 
-    /// Whether anything is reserved for any transfer.
+    /// Returns whether any transfer holds a reservation.
     pub fn has_reservations(&self) -> bool {
         match self {
             Self::Utxos(utxos) => !utxos.reserved.is_empty(),
@@ -187,7 +202,11 @@ impl Funds {
         }
     }
 
-    /// What every attempt of `transfer` spends, because it is reserved for it.
+    /// Returns what every attempt of `transfer` spends, according to its reservation.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::WalletReserved`] if the transfer has no reservation.
     pub fn spends(&self, transfer: TransferId) -> Result<Spends, Refusal> {
         match self {
             Self::Utxos(utxos) => {
@@ -202,12 +221,13 @@ impl Funds {
         }
     }
 
-    /// The tokens in the UTXOs that are reserved for a transfer.
+    /// Returns the total of each token in the transfer's reserved UTXOs.
     pub fn reserved_tokens(&self, transfer: TransferId) -> AssetAmounts {
         let utxos = self.utxos().ok().and_then(|utxos| utxos.reserved.get(&transfer));
         tokens_in(utxos.into_iter().flat_map(BTreeMap::values))
     }
 
+    /// Returns the transfer's reservation in the form that is retained for reorgs.
     pub(crate) fn reserved_for(&self, transfer: TransferId) -> Option<SpentFunds> {
         match self {
             Self::Utxos(utxos) => {
@@ -220,7 +240,8 @@ impl Funds {
         }
     }
 
-    /// Whether later transfers would wait for the account nonce if `transfer` released it.
+    /// Returns whether releasing the transfer's nonce would leave a gap that blocks later
+    /// transfers.
     pub fn leaves_gap(&self, transfer: TransferId) -> bool {
         match self {
             Self::Utxos(_) => false,
@@ -241,7 +262,8 @@ impl Funds {
         }
     }
 
-    /// Doesn't compare the cost with the reservation, because the chain has already taken it.
+    /// Decides to consume a reservation. `spent` is not checked against it, because the chain has
+    /// already taken that amount.
     pub(super) fn spend(
         &self,
         transfer: TransferId,
@@ -259,8 +281,8 @@ impl Funds {
         }
     }
 
-    /// Reserves again what a reverted transaction had spent. Like a first reservation, it must not share a UTXO with
-    /// the free ones or with another transfer.
+    /// Decides to restore the reservation of a reverted transaction. Like a new reservation, it
+    /// must not share a UTXO with the free set or with another transfer.
     pub(super) fn restore(
         &self,
         restored: ReservationRestored,
@@ -276,8 +298,8 @@ impl Funds {
         Ok(vec![restored.into()])
     }
 
-    /// Gives up what others have spent although it was reserved: the account nonce, or these UTXOs.
-    /// The transfer's other UTXOs are free again.
+    /// Decides to write off reserved funds that an external transaction consumed: the account
+    /// nonce, or the UTXOs in `lost`. The transfer's other UTXOs become free.
     pub(super) fn lose(
         &self,
         transfer: TransferId,
@@ -305,7 +327,7 @@ impl Funds {
         }
     }
 
-    /// Returns `None` if the event doesn't fit, which means that the log is corrupt.
+    /// Applies an event. Returns `None` if it doesn't fit, which means the log is corrupt.
     pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         match self {
             Self::Utxos(utxos) => utxos.evolve(event),
@@ -321,12 +343,13 @@ impl UtxoSet {
         })
     }
 
-    /// Whether the UTXO is free or reserved, even if a reorg has removed it.
+    /// Returns whether the UTXO is free or reserved, even if a reorg has since removed it.
     fn lists(&self, outpoint: &OutPoint) -> bool {
         self.free.contains_key(outpoint)
             || self.reserved.values().any(|utxos| utxos.contains_key(outpoint))
     }
 
+    /// Returns whether the UTXO is free or reserved, and still on chain.
     fn contains(&self, outpoint: &OutPoint) -> bool {
         !self.gone.contains(outpoint) && self.lists(outpoint)
     }
@@ -343,8 +366,8 @@ impl UtxoSet {
         Ok(vec![UtxoAdded { utxo }.into()])
     }
 
-    /// Also removes UTXOs that are reserved or spent, because their transaction can't confirm
-    /// without them.
+    /// Decides to remove a UTXO. This applies to reserved and spent UTXOs too, because the
+    /// transaction that spends one can't confirm without it.
     pub(super) fn remove(&self, outpoint: OutPoint) -> Vec<WalletEvent> {
         if self.gone.contains(&outpoint) {
             Vec::new()
@@ -353,6 +376,7 @@ impl UtxoSet {
         }
     }
 
+    /// Decides a new reservation of free UTXOs. Repeating an identical reservation is a no-op.
     pub(super) fn reserve(&self, reserved: UtxosReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let wanted: BTreeSet<_> = reserved.outpoints.iter().collect();
         if let Some(reservation) = self.reserved.get(&reserved.transfer) {
@@ -376,7 +400,8 @@ impl UtxoSet {
         use WalletEvent as E;
         match event {
             E::UtxoAdded(UtxoAdded { utxo }) => {
-                // The chain has it again, but it is still reserved or spent, so it isn't free.
+                // The UTXO is back on chain, but is still reserved or spent, so it must not become
+                // free.
                 if self.gone.remove(&utxo.outpoint) {
                     return Some(());
                 }
@@ -395,7 +420,8 @@ impl UtxoSet {
             }
             E::UtxosReleased(UtxosReleased { transfer }) => {
                 for (outpoint, utxo) in self.reserved.remove(transfer)? {
-                    // What the chain lacks by now isn't free. If the chain has it again, it is added anew.
+                    // A UTXO that is no longer on chain doesn't become free. If it reappears, it is
+                    // added like a new one.
                     if !self.gone.remove(&outpoint) {
                         self.free.insert(utxo)?;
                     }

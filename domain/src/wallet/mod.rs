@@ -1,6 +1,9 @@
-//! A wallet has the addresses of one key on one network, and the UTXOs or balances there. What a
-//! transfer spends is reserved for it before anything is signed, so that no two transfers spend the
-//! same. The accounts in `account/` say whose money it is.
+//! The [`Wallet`] aggregate: the addresses of one key on one network, and their UTXOs or balances.
+//!
+//! A wallet tracks what is on chain. Which client owns the funds is recorded by the ledger accounts
+//! in `account/`. Whatever a transfer will spend is *reserved* for it before anything is signed, so
+//! that no two transfers spend the same funds. Key rotation retires a wallet by moving its funds to
+//! a *successor* wallet with a new key.
 
 mod addresses;
 mod balance;
@@ -28,85 +31,99 @@ use std::collections::{BTreeMap, BTreeSet};
 #[cfg(test)]
 mod tests;
 
-/// `None` until the wallet is created.
+/// The wallet aggregate. Empty until the wallet is created; see [`Self::active`].
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Wallet(Option<ActiveWallet>);
 
-/// An open wallet.
+/// The state of a wallet that has been created.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveWallet {
+    /// The network on which it holds funds.
     pub network: Network,
+    /// The key from which its addresses are derived.
     pub key: KeyId,
+    /// Whether it is hot, warm or cold.
     pub tier: Tier,
+    /// All deposit and change addresses derived so far.
     pub addresses: Addresses,
+    /// Its UTXOs or balances, and the reservations on them.
     pub funds: Funds,
-    /// Set once a quorum has given the wallet up.
+    /// The latest approved key rotation, if the wallet has been rotated.
     pub rotation: Option<RotationApproved>,
 }
 
+/// The derivation and owner of a wallet address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DerivedAddress {
+    /// The derivation path from the wallet's key.
     pub path: AddressPath,
-    /// The account that gets deposits to this address. `None` for change addresses.
+    /// The account credited with deposits to this address. `None` for change addresses.
     pub account: Option<AccountId>,
 }
 
+/// A command to a [`Wallet`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Creates the wallet.
     Create(Created),
+    /// Records the next deposit or change address.
     Derive(AddressDerived),
-    /// A UTXO became final.
+    /// Adds a confirmed UTXO.
     AddUtxo(Utxo),
-    /// A reorg removed a UTXO.
+    /// Removes a UTXO after a reorg.
     RemoveUtxo(OutPoint),
-    /// Repeating it for the same UTXOs changes nothing.
+    /// Reserves UTXOs for a transfer. Idempotent for the same UTXOs.
     ReserveUtxos(UtxosReserved),
+    /// Credits a confirmed receipt on an account-based network.
     Receive(FundsReceived),
-    /// A reorg took back part of the balance.
+    /// Reverses a receipt after a reorg.
     Reverse(FundsReversed),
-    /// Reserves part of the balance, and an account nonce if the network has them. Repeating it
-    /// changes nothing.
+    /// Reserves part of the balance, and an account nonce if the network has them. Idempotent.
     ReserveNonce(BalanceReserved),
-    /// Reserves more of the balance.
+    /// Increases a balance reservation after the transfer's max fee was raised.
     RaiseNonce(ReservationRaised),
-    /// The transfer ended before anybody could have signed, so its reservation is free again.
+    /// Releases the reservation of a transfer that ended without a payment.
     Release {
+        /// The transfer that holds the reservation.
         transfer: TransferId,
     },
-    /// A quorum rotated the wallet. The caller has checked that the successor can hold what the
-    /// wallet holds.
+    /// Records an approved key rotation. The caller has checked that the successor can hold the
+    /// wallet's assets.
     Rotate(RotationApproved),
-    /// A sweep is final.
+    /// Posts a confirmed internal transfer to another of our wallets to the ledger.
     PostTransfer(TransferPosted),
-    /// The transfer is final.
+    /// Consumes the reservation of a confirmed transfer.
     Spend {
+        /// The transfer that holds the reservation.
         transfer: TransferId,
-        /// Payment and fee, by asset.
+        /// The amount paid plus the actual fee, by asset.
         spent: AssetAmounts,
     },
-    /// Others have used nonces of the account. Repeating it changes nothing.
+    /// Skips account nonces that external transactions used. Idempotent.
     SkipNonces(AccountNoncesSkipped),
-    /// Others have spent what is reserved for a transfer.
+    /// Writes off reserved funds that an external transaction spent.
     Lose {
+        /// The transfer that holds the reservation.
         transfer: TransferId,
-        /// The reserved UTXOs that others have spent. Empty on networks with accounts.
+        /// The reserved UTXOs that were spent externally. Empty on account-based networks.
         utxos: Vec<OutPoint>,
     },
-    /// A reorg undid the transaction that spent the reservation.
+    /// Restores a reservation after a reorg undid the transaction that spent it.
     Restore(ReservationRestored),
 }
 
 impl Wallet {
     pub(crate) const UNKNOWN: Self = Self(None);
 
-    /// Refuses if there is no such wallet.
+    /// Returns the wallet's state, or [`ErrorCode::WalletState`] if it doesn't exist.
     pub fn active(&self) -> Result<&ActiveWallet, Refusal> {
         self.0
             .as_ref()
             .ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
     }
 
-    /// Notes that a transfer brings gas to this address, if it does, so that no other one does for the same deposit.
+    /// If `transfer` is a gas top-up of the address `to`, records that, so that the same deposit
+    /// doesn't trigger a second one.
     pub(crate) fn note_gas(&mut self, transfer: TransferId, to: &Address) {
         let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0
         else {
@@ -118,12 +135,9 @@ impl Wallet {
     }
 }
 
-/// The successor of a rotated wallet, if the transfer pays the account's own address there. Then
-/// the money stays the same client's.
-pub(crate) fn paid_successor(
-    wallets: &BTreeMap<WalletId, Wallet>,
-    intent: &Intent,
-) -> Option<WalletId> {
+/// Returns the successor of the intent's rotated wallet, if the destination is the paying account's
+/// own address there. The funds then remain with the same client.
+pub(crate) fn paid_successor(wallets: &BTreeMap<WalletId, Wallet>, intent: &Intent) -> Option<WalletId> {
     let from = wallets.get(&intent.wallet)?.active().ok()?;
     let successor = from.rotation.as_ref()?.rotation.successor;
     let to = wallets.get(&successor)?.active().ok()?;
@@ -132,13 +146,13 @@ pub(crate) fn paid_successor(
 }
 
 impl ActiveWallet {
-    /// The address at this path, and the account that gets deposits to it.
+    /// Returns the address at `path`, and the account credited with deposits to it.
     pub fn address_at(&self, path: AddressPath) -> Option<(&Address, Option<AccountId>)> {
         let address = self.addresses.at(path)?;
         Some((address, self.addresses.get(address)?.account))
     }
 
-    /// Refuses if no quorum has approved a rotation.
+    /// Returns the approved key rotation, or [`ErrorCode::InternalTransfer`] if there is none.
     pub fn rotation(&self) -> Result<&RotationApproved, Refusal> {
         self.rotation.as_ref().ok_or_else(|| {
             Refusal::new(
@@ -148,10 +162,12 @@ impl ActiveWallet {
         })
     }
 
-    /// What sweeps leave behind of an asset in a rotated wallet. Users can move it with an
-    /// ordinary transfer. `None` while a UTXO or an address has enough for a sweep: for native
-    /// coins, if a sweep at the approved max fee is worth it, and for tokens, if the policy says
-    /// so.
+    /// Returns the remainder of `asset` that is too small for rotation transfers to move. Users can
+    /// move it with an ordinary withdrawal.
+    ///
+    /// Returns `None` if the wallet is not rotated, or while a UTXO or address still holds enough
+    /// to be moved. For the native asset, that means enough to be economical at the approved max
+    /// fee. For a token, the policy decides.
     pub fn left_behind(&self, asset: Asset, tokens: &Tokens) -> Option<Amount> {
         let max_fee = self.rotation.as_ref()?.rotation.max_fee;
         let is_worth_it = |amount: Amount| max_internal_transfer_cost(amount) >= max_fee;
@@ -160,7 +176,7 @@ impl ActiveWallet {
             None => is_worth_it(amount),
         };
         let can_be_swept = match &self.funds {
-            // Tokens move with the native asset of their UTXOs, so only the coins count.
+            // Tokens move along with their UTXO, so only the native amount matters.
             Funds::Utxos(utxos) => {
                 utxos.free.largest_first().next().is_some_and(|utxo| is_worth_it(utxo.amount))
             }
@@ -171,14 +187,15 @@ impl ActiveWallet {
         (!can_be_swept).then(|| self.funds.free(asset))
     }
 
-    /// All tokens that the wallet has. Native coins are swept last, because they pay for the
-    /// sweeps of tokens.
+    /// Returns every token that the wallet holds. A rotation moves these before the native asset,
+    /// which pays their fees.
     pub fn tokens(&self) -> BTreeSet<Asset> {
         let assets = self.funds.assets(self.network.native_asset()).into_iter();
         assets.filter(|asset| !asset.is_native()).collect()
     }
 
-    /// Refuses if the wallet was rotated, because its successor must be used.
+    /// Returns [`ErrorCode::WalletRotated`] if the wallet was rotated and its successor must be
+    /// used instead.
     pub fn check_not_rotated(&self) -> Result<(), Refusal> {
         let Some(approved) = &self.rotation else { return Ok(()) };
         let successor = approved.rotation.successor;
@@ -186,8 +203,8 @@ impl ActiveWallet {
         ErrorCode::WalletRotated.refuse(reason)
     }
 
-    /// Another rotation to the same successor can let sweeps cost more. Another successor is
-    /// refused, because users were told of the first one.
+    /// Decides a key rotation. A repeated rotation may change the terms, for example to allow
+    /// higher fees, but not the successor, because users have already been told about it.
     fn rotate(&self, approved: RotationApproved) -> Result<Vec<WalletEvent>, Refusal> {
         let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
         if earlier == Some(approved.rotation) {
@@ -241,7 +258,7 @@ impl ActiveWallet {
             let reason = format!("the next address must be a new one, with index {next}");
             return ErrorCode::AddressState.refuse(reason);
         }
-        // From 2^31 on, BIP 32 has only hardened children, whose public keys can't be derived.
+        // BIP 32 indexes from 2^31 are hardened, so they can't be derived from the public key.
         if index >= 1 << 31 {
             return ErrorCode::AddressState.refuse("the branch has no further addresses");
         }
@@ -305,7 +322,7 @@ impl Aggregate for Wallet {
                 active_wallet.rotation = Some(approved.clone());
                 Ok(())
             }
-            // Changes nothing, because other events of the same entry move the UTXOs or balances.
+            // No state change: other events in the same log entry move the UTXOs or balances.
             (Some(_), WalletEvent::TransferPosted(_)) => Ok(()),
             (Some(active_wallet), event) => active_wallet.funds.evolve(event).ok_or_else(corrupt),
             (None, _) => Err(corrupt()),

@@ -1,5 +1,12 @@
-//! A wallet's tier. Nobody has to believe it: the log shows who has a part in the wallet's key, and a
-//! colder tier than these participants allow is refused.
+//! Wallet tiers (hot, warm, cold), and the witness overlap that a key requires.
+//!
+//! A tier is verified, not just declared: the log shows who participates in the wallet's key, and a
+//! tier colder than those participants justify is refused. A participant is a *connected* signer,
+//! an air-gapped signer, or a *blind* cosigner such as a hardware wallet, which doesn't read the
+//! log.
+//!
+//! *Witnesses* cosign checkpoints of the log. The *overlap* is the number of witnesses that any two
+//! accepted checkpoints must share, and hence how many must be malicious to fork the log.
 
 use crate::{
     ErrorCode, KeyId, Refusal, SignerId, State,
@@ -10,33 +17,36 @@ use crate::{
 use std::collections::BTreeSet;
 
 named_enum! {
-    /// How far a wallet's key is from networks, from the warmest to the coldest.
+    /// How isolated a wallet's key is from the network, ordered from warmest to coldest.
     pub enum Tier {
         /// Connected signers sign as soon as the quorum has approved.
         Hot = "hot",
-        /// Neither the participants of hot wallets' keys nor devices that don't read the log can sign alone.
+        /// Neither the signers that hold hot wallets' keys nor the blind cosigners reach the
+        /// threshold on their own.
         Warm = "warm",
-        /// Neither connected hosts nor devices that don't read the log can sign alone.
+        /// Neither the connected signers nor the blind cosigners reach the threshold on their own.
         Cold = "cold",
     }
 }
 
-/// How many participants of each kind a key has.
+/// A key's threshold and its number of participants of each kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ParticipantCounts {
-    /// How many signatures the key needs.
+    /// The signing threshold.
     pub needed: usize,
+    /// The total number of participants: signers plus blind cosigners.
     pub all: usize,
     /// Signers with a network connection.
     pub connected: usize,
     /// Cosigners that don't read the log, such as hardware wallets.
     pub blind: usize,
-    /// Signers that also hold the key of a hot wallet.
+    /// Signers that also participate in a hot wallet's key.
     pub also_hot: usize,
 }
 
 impl ParticipantCounts {
-    /// `hot` are all signers that hold the key of a hot wallet.
+    /// Counts the participants of a key that consists of `signers` and `blind` cosigners. `hot` is
+    /// the set of all signers that participate in any hot wallet's key.
     pub fn new(
         governance: &ActiveGovernance,
         needed: u16,
@@ -54,10 +64,11 @@ impl ParticipantCounts {
         }
     }
 
-    /// The coldest tier that a wallet with this key may have.
+    /// Returns the coldest tier that a wallet with this key may have.
     pub(crate) const fn coldest(&self) -> Tier {
         let Self { needed, connected, blind, also_hot, all: _ } = *self;
-        // Devices that don't read the log can't know whether a quorum has approved a payment.
+        // Blind cosigners don't read the log, so they can't verify that a quorum approved a
+        // payment.
         if blind >= needed {
             Tier::Hot
         } else if connected < needed {
@@ -69,7 +80,12 @@ impl ParticipantCounts {
         }
     }
 
-    /// Refuses a colder tier than the participants allow, and says who would have to change.
+    /// Checks that the participants justify `tier`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::WalletTier`] if the tier is too cold. The reason states which participants
+    /// would have to change.
     pub fn check(&self, tier: Tier) -> Result<(), Refusal> {
         if tier <= self.coldest() {
             return Ok(());
@@ -90,26 +106,30 @@ impl ParticipantCounts {
         ErrorCode::WalletTier.refuse(reason)
     }
 
-    /// How many witnesses any two checkpoints must have in common before this key is used
-    /// (decision 0055). To be paid on two histories, an attacker needs so many malicious witnesses,
-    /// besides malicious offline participants, that together they could sign anyway.
+    /// Returns how many witnesses any two checkpoints must share before this key is used.
+    /// `witnesses` is the total number of witnesses.
+    ///
+    /// The number is chosen so that an attacker who gets payments signed on two forks of the log
+    /// needs enough malicious witnesses and air-gapped participants to sign outright. See
+    /// `docs/decisions/0055-cold-wallets.md`.
     pub fn overlap(&self, witnesses: usize) -> usize {
         let Self { needed, all, connected, blind, also_hot: _ } = *self;
         let connected_or_blind = connected.saturating_add(blind);
         if connected_or_blind == all {
-            // There are no offline signers. If all witnesses are malicious, then so are all signers,
-            // and nobody else reads the log.
+            // There are no air-gapped signers. If all witnesses are malicious then so are all
+            // signers, and no other participant reads the log.
             return needed.min(witnesses);
         }
-        // An honest signer signs on one history only, so two histories take `2 * needed - all` malicious
-        // participants. Of these, connected ones can be the malicious witnesses themselves, and blind ones
-        // needn't be malicious. So witnesses must make up for both.
+        // An honest signer signs on only one fork, so signing on two takes `2 * needed - all`
+        // malicious participants. Connected ones may be the malicious witnesses themselves, and
+        // blind ones need not be malicious at all, so the overlap must compensate for both.
         all.saturating_sub(needed).saturating_add(connected_or_blind).clamp(1, needed.max(1))
     }
 }
 
 impl ActiveKey {
-    /// Its participants, and those that a change under way gives new shares.
+    /// Returns the key's participants, plus those that receive new shares in a refresh or reshare
+    /// in progress.
     pub(crate) fn all_signers(&self) -> BTreeSet<SignerId> {
         let next = self.change.iter().flat_map(|change| change.participants.values());
         self.participants.values().chain(next).copied().collect()
@@ -117,9 +137,10 @@ impl ActiveKey {
 }
 
 impl State {
-    /// How many witnesses any two checkpoints must have in common before signers use this key.
-    /// [`ActiveGovernance::cosignatures`] turns it into a number of cosignatures. For a key that nobody can
-    /// use, no checkpoint is enough.
+    /// Returns how many witnesses any two checkpoints must share before signers use this key.
+    ///
+    /// [`ActiveGovernance::cosignatures`] converts this to a number of cosignatures. For an unknown
+    /// or failed key the result is `u16::MAX`, which no checkpoint satisfies.
     pub fn overlap(&self, key: KeyId) -> u16 {
         let Ok(governance) = self.governance.in_force() else { return u16::MAX };
         let (needed, signers, blind) = match self.key(key) {

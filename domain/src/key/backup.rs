@@ -1,24 +1,29 @@
-//! Backups of shares: who has shards of one, and when officers last showed that they can restore
-//! it. The shards themselves are on paper, and never in the log.
+//! Validates the log's records of MPC share backups and recovery drills.
+//!
+//! A participant backs up its share by splitting it into *shards*, one per officer, a threshold of
+//! which restore it. In a *recovery drill*, officers prove that their shards still do. The log
+//! records who holds shards and when the last drill was. The shards themselves are on paper and
+//! never in the log. An *epoch* numbers one generation of the key's shares.
 
 use super::{ActiveKey, BackedUp, KeyEvent, KeyScheme, Protocol, RecoveryDrilled};
 use crate::{ErrorCode, Refusal, SignerId};
 use std::collections::BTreeSet;
 
-/// The most officers with a shard of one share (docs/decisions/0034-backups.md).
+/// The maximum number of shard holders for one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::KeyBackup.refuse(reason)
 }
 
-/// The length of a compressed point of the protocol's curve, in bytes.
+/// Returns the length in bytes of a compressed point on the protocol's curve.
 const fn point_length(protocol: Protocol) -> usize {
     if matches!(protocol, Protocol::FrostEd25519) { 32 } else { 33 }
 }
 
 impl ActiveKey {
-    /// Checks that the signer holds a share of this epoch, and that it can be backed up.
+    /// Checks that this is an MPC key, that `signer` holds a share of it, and that `epoch` is
+    /// current.
     fn check_share(&self, signer: SignerId, epoch: u32) -> Result<(), Refusal> {
         if self.plan.protocol.scheme() == KeyScheme::Multisig {
             return refuse(
@@ -39,6 +44,7 @@ impl ActiveKey {
         Ok(())
     }
 
+    /// Validates a backup, which replaces the signer's previous one.
     pub(super) fn back_up(&self, backed_up: BackedUp) -> Result<Vec<KeyEvent>, Refusal> {
         let BackedUp { signer, epoch, threshold, officers, commitment, .. } = &backed_up;
         self.check_share(*signer, *epoch)?;
@@ -61,7 +67,7 @@ impl ActiveKey {
             ));
         }
         match self.backups.get(signer) {
-            // It was sent twice.
+            // A retry of the same command is a no-op.
             Some(backup) if *backup == backed_up => Ok(Vec::new()),
             // An older backup can't replace a newer one.
             Some(backup) if backup.taken_at >= backed_up.taken_at => {
@@ -71,6 +77,7 @@ impl ActiveKey {
         }
     }
 
+    /// Validates a recovery drill against the signer's backup of the current epoch.
     pub(super) fn drill(&self, drilled: RecoveryDrilled) -> Result<Vec<KeyEvent>, Refusal> {
         let RecoveryDrilled { signer, epoch, officers, taken_at, .. } = &drilled;
         self.check_share(*signer, *epoch)?;
@@ -88,7 +95,7 @@ impl ActiveKey {
         }
         match self.drilled.get(signer) {
             Some(last) if last == taken_at => Ok(Vec::new()),
-            // Otherwise an old drill could be recorded as a new one again and again.
+            // Otherwise an old drill could be replayed as a new one indefinitely.
             Some(last) if last > taken_at => refuse(format!("the last drill was at {last}")),
             _ if *taken_at < backup.taken_at => refuse("the backup was made after that drill"),
             Some(_) | None => Ok(vec![drilled.into()]),

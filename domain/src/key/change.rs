@@ -1,9 +1,13 @@
-//! Changes of a key's shares: who holds them afterwards, and how far the change is. The public key
-//! and the threshold never change.
+//! Refresh and reshare of an MPC key: who holds shares afterward, and how far the change has
+//! progressed. The public key and the threshold never change.
 //!
-//! All future participants get new shares, which can't sign together with old ones. So the old share of a
-//! dropped participant doesn't combine with the new ones. Until every new participant has confirmed its share, the old shares sign.
-//! Each try has its own epoch number, so that nothing of a failed try is mistaken for the next one.
+//! Every participant that stays or joins gets a new share. New shares don't combine with old ones,
+//! so a dropped participant's share is useless with them. The old shares keep signing until every
+//! new participant has confirmed its share.
+//!
+//! An *epoch* numbers one generation of shares. Each retry gets a new epoch, so that messages from
+//! a failed run can't be mistaken for the next. *Helpers* are the existing participants that
+//! jointly compute a joining signer's share.
 
 use super::{
     ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, EpochAdvanced,
@@ -14,55 +18,66 @@ use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// As many as a new key can have.
+/// The same limit as for a new key.
 const MAX_PARTICIPANTS: usize = 10;
-/// How often a change can be tried again. The server gives up sooner, but a malicious one could go
-/// on, and every signer looks for the shares of every try.
+/// The maximum number of retries per change. An honest server gives up sooner, but a malicious one
+/// could continue, and every signer looks up the shares of every retry.
 const MAX_RETRIES: u32 = 100;
 
-/// A change that waits for its quorum, or is under way.
+/// A refresh or reshare that is awaiting approval or in progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ShareChange {
+    /// The requested change, with the helpers of the latest retry.
     pub request: KeyChange,
     /// The epoch of the new shares.
     pub epoch: u32,
+    /// The proposal that authorizes the change.
     pub proposal: ProposalId,
+    /// Whether the quorum has approved it, so that signers may begin.
     pub approved: bool,
-    /// How often it was tried again.
+    /// How many times it has been retried.
     pub retries: u32,
-    /// The new participants, by number in the protocol.
+    /// The participants after the change, by 1-based protocol index.
     pub participants: BTreeMap<u16, SignerId>,
-    /// Broadcasts, by round and participant.
+    /// The broadcast messages so far, by round and participant.
     pub rounds: BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
-    /// Who has its new share.
+    /// The confirmations of the participants that have stored their new shares.
     pub confirmed: BTreeMap<SignerId, EpochConfirmed>,
 }
 
+/// A command that drives a refresh or reshare.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChangeCommand {
+    /// Starts a change, pending approval. A key has at most one at a time.
     Request {
+        /// The participants to drop or add.
         change: KeyChange,
+        /// The proposal that the quorum votes on.
         proposal: ProposalId,
+        /// The user who requested the change.
         initiator: UserId,
     },
+    /// Records the quorum's approval.
     Approve,
-    /// Starts an approved change again.
+    /// Restarts an approved change under a new epoch.
     Retry {
-        /// Other participants can help this time.
+        /// The helpers for this run, which may differ from the previous run's.
         helpers: Vec<SignerId>,
-        /// Why the last try failed.
+        /// Why the previous run failed.
         reason: String,
     },
-    /// Records that a participant has its new share. The caller has verified the signature.
+    /// Records that a participant has stored its new share. The caller has verified the signature.
     Confirm(EpochConfirmed),
+    /// Abandons the change. The old shares stay in use.
     Fail {
+        /// Why the change failed.
         reason: String,
     },
 }
 
 impl KeyChange {
-    /// The participants after this change. Refuses a change that is impossible for this key. The caller
-    /// checks whether signers are enrolled and trusted.
+    /// Returns the participants after this change, by index, or refuses a change that is impossible
+    /// for this key. The caller checks that the signers are enrolled and not quarantined.
     pub(crate) fn participants_after(
         &self,
         active: &ActiveKey,
@@ -107,7 +122,8 @@ impl KeyChange {
                 after.len()
             ));
         }
-        // The participants of a threshold ECDSA key are numbered without gaps (docs/decisions/0029-threshold-ecdsa.md).
+        // Threshold ECDSA requires contiguous participant indices
+        // (docs/decisions/0029-threshold-ecdsa.md).
         let has_no_gaps = (1..).zip(after.keys()).all(|(number, index)| number == *index);
         if active.plan.protocol == Protocol::Dkls23Secp256k1 && !has_no_gaps {
             let reason = "only the last participant of a threshold ECDSA key can be dropped without a \
@@ -117,6 +133,8 @@ impl KeyChange {
         Ok(after)
     }
 
+    /// Checks that the helpers are exactly a threshold of distinct `staying` participants, or that
+    /// a backup can take their place.
     fn check_helpers(
         &self,
         active: &ActiveKey,
@@ -138,8 +156,8 @@ impl KeyChange {
         ErrorCode::CeremonyPlan.refuse(reason)
     }
 
-    /// Without helpers, the joining signer restores its share from a backup: that of the dropped
-    /// participant whose number it gets, made in the current epoch.
+    /// Checks a change without helpers. The joining signer then restores its share from the backup
+    /// of the dropped participant whose index it takes, which must be from the current epoch.
     fn check_restored(&self, active: &ActiveKey) -> Result<(), Refusal> {
         let lost = self.joining.and_then(|joining| active.participants.get(&joining.index));
         let backup =
@@ -154,7 +172,11 @@ impl KeyChange {
 }
 
 impl ActiveKey {
-    /// The approved change to this epoch.
+    /// Returns the approved change that is producing the shares of `epoch`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::KeyState`] if there is none.
     pub fn change_under_way(&self, epoch: u32) -> Result<&ShareChange, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
@@ -214,6 +236,7 @@ impl ActiveKey {
         }
     }
 
+    /// Accepts a participant's broadcast for the change in progress.
     pub(super) fn publish_change_round(
         &self,
         published: RoundPublished,
@@ -223,8 +246,8 @@ impl ActiveKey {
         publish_round(&change.rounds, change.participants.len(), published)
     }
 
-    /// Applies the events that a quarantined key can have too: those about changes and backups of shares. Returns
-    /// `None` if the log is corrupt.
+    /// Applies an event about share changes or backups, which are valid for quarantined keys too.
+    /// Returns `None` if the event does not fit the state, which means that the log is corrupt.
     pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Option<()> {
         use KeyEvent as E;
         match (&mut self.change, event) {
@@ -279,6 +302,8 @@ impl ActiveKey {
         Some(())
     }
 
+    /// Switches to the new epoch's shares. Returns `None` if the event does not match the pending
+    /// change.
     fn advance(&mut self, advanced: &EpochAdvanced) -> Option<()> {
         let change = self.change.take()?;
         let before = std::mem::replace(&mut self.participants, advanced.participants.clone());
@@ -291,7 +316,7 @@ impl ActiveKey {
 }
 
 impl ShareChange {
-    /// A signer's number in the protocol after the change.
+    /// Returns the signer's 1-based protocol index after the change, if it is a participant.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
         self.participants
             .iter()
@@ -306,6 +331,8 @@ impl ShareChange {
         ErrorCode::SignerState.refuse(format!("signer {signer} has no part in this change"))
     }
 
+    /// Records a participant's confirmation, which must match the others'. The last one advances
+    /// the epoch.
     fn confirm(
         &self,
         confirmed: EpochConfirmed,

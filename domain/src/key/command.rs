@@ -1,4 +1,7 @@
-//! The commands of a key.
+//! The commands of the [`Key`](super::Key) aggregate.
+//!
+//! The functions in `decision/` issue them after checking the rules that involve other aggregates,
+//! such as roles and approvals.
 
 use super::{
     Assigned, BackedUp, ChangeCommand, Confirmed, CosignerProven, Halted, KeyRequest, Proven,
@@ -6,41 +9,50 @@ use super::{
 };
 use crate::{ProposalId, UserId};
 
+/// A command for the [`Key`](super::Key) aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Asks a quorum for a new key.
+    /// Requests a new key, pending a quorum's approval.
     Request {
+        /// The key to generate, and its proposal.
         request: KeyRequest,
+        /// The user who requested it.
         initiator: UserId,
     },
+    /// Records the quorum's approval, which starts the key ceremony.
     Approve,
-    /// Records a participant's broadcast.
+    /// Records a participant's broadcast in the key ceremony or in a change of shares.
     PublishRound(RoundPublished),
-    /// Records that the key can sign. The caller has verified the signatures.
+    /// Records the key's proof of possession. The caller has verified the signatures.
     Prove(Proven),
-    /// Records that a cosigner can sign. The caller has verified the signature.
+    /// Records one multisig cosigner's proof of possession. The caller has verified the signature.
     ProveCosigner(CosignerProven),
+    /// Drives a refresh or reshare of an MPC key.
     Change(ChangeCommand),
-    /// Records that a share was split among officers. The caller has verified the signature.
-    BackUp(BackedUp),
-    /// Records that officers restored a share for practice. The caller has verified the signature.
-    Drill(RecoveryDrilled),
-    /// Records the public key that a participant's ceremony produced. The caller has verified the
+    /// Records that a share was split into backup shards for officers. The caller has verified the
     /// signature.
+    BackUp(BackedUp),
+    /// Records a recovery drill of a share's backup. The caller has verified the signature.
+    Drill(RecoveryDrilled),
+    /// Records the public key that a participant obtained from the ceremony. The caller has
+    /// verified the signature.
     Confirm(Confirmed),
-    /// Lets a wallet use the key.
+    /// Binds the key to a wallet. A key serves only one wallet, and must have proven possession.
     Assign(Assigned),
+    /// Abandons a key that is awaiting approval or being generated.
     Fail {
+        /// Why the ceremony failed or never started.
         reason: String,
     },
-    /// Stops all use of the key, because signing aborted cryptographically.
+    /// Quarantines the key because a signing protocol aborted on a failed cryptographic check.
     Quarantine(Quarantined),
-    /// An officer stops all use of the key. The caller has checked that the user is an officer.
+    /// Quarantines the key at a security officer's request. The caller has checked the user's role.
     Halt(Halted),
-    /// The caller has checked that the key's wallet was rotated and is empty.
+    /// Marks the key as retired. The caller has checked that its wallet was rotated and is empty.
     Retire,
-    /// A quorum lets signers use the key again.
+    /// Lifts the key's quarantine after a quorum's approval.
     Release {
+        /// The proposal that the quorum approved.
         proposal: ProposalId,
     },
 }

@@ -1,4 +1,8 @@
-//! The events of a key.
+//! The events of the [`Key`](super::Key) aggregate, and the plans that they contain.
+//!
+//! A *ceremony* generates a key; for an MPC key it is a DKG. Its *participants* are the signers
+//! that will hold the key. An *epoch* numbers one generation of shares: the ceremony produces epoch
+//! 1, and each refresh or reshare (a *change*) a higher one.
 
 use super::Protocol;
 use crate::{
@@ -10,222 +14,269 @@ use std::collections::{BTreeMap, BTreeSet};
 events! {
     KeyEvent:
 
-    /// Somebody asked a quorum for a new key.
+    /// A user requested a new key, pending a quorum's approval.
     pub struct CeremonyRequested = "key.ceremony-requested" {
+        /// The key to generate.
         pub plan: CeremonyPlan,
-        /// For a multisig key: the cosigners besides the plan's participants.
+        /// For a multisig key, the outside cosigners in addition to the plan's participants.
         pub cosigners: Vec<Cosigner>,
+        /// The proposal that the quorum votes on.
         pub proposal: ProposalId,
+        /// The user who requested the key.
         pub initiator: UserId,
     }
 
-    /// The quorum approved, so signers may begin.
+    /// The quorum approved the ceremony, so signers may begin.
     pub struct CeremonyApproved = "key.ceremony-approved" {}
 
-    /// A participant's broadcast in a round. It goes through the log, so that everybody gets
-    /// the same.
+    /// A participant broadcast its message for one round. Broadcasts go through the log so that all
+    /// participants receive the same message, which prevents equivocation.
     pub struct RoundPublished = "key.round-published" {
+        /// The participant that sent the message.
         pub signer: SignerId,
-        /// The epoch of the shares: 1 for a new key, and higher for a change of shares.
+        /// The epoch being generated: 1 for a new key, and higher for a change of shares.
         pub epoch: u32,
-        /// The number of the round, counted from 1.
+        /// The round number, starting at 1.
         pub round: u16,
+        /// The protocol message, which is opaque to this crate.
         pub package: Bytes,
     }
 
-    /// A participant generated its part, and confirms the public key.
+    /// A participant finished the ceremony and confirmed the resulting public key.
     pub struct Confirmed = "key.confirmed" {
+        /// The confirming participant.
         pub signer: SignerId,
-        /// In the form that [`Protocol::is_public_key`] accepts.
+        /// The public key, in the form that [`Protocol::is_public_key`] accepts.
         pub public_key: Bytes,
         /// The protocol's public key package, which is needed to combine partial signatures. For a
-        /// multisig key, the descriptor. Empty for a key that one device holds.
+        /// multisig key, the descriptor. Empty for a single key.
         pub public_package: Bytes,
-        /// Ed25519 by the signer's identity key, over [`crate::approval_message::confirmation`].
+        /// The Ed25519 signature of [`crate::approval_message::confirmation`] by the signer's
+        /// identity key.
         pub signature: Bytes,
     }
 
-    /// All participants confirmed the same key.
+    /// All participants confirmed the same key, which completes the ceremony.
     pub struct Activated = "key.activated" {
+        /// The agreed [`Confirmed::public_key`].
         pub public_key: Bytes,
+        /// The agreed [`Confirmed::public_package`].
         pub public_package: Bytes,
     }
 
-    /// The key signed a text that moves nothing. Before that it can't hold anything.
+    /// The key proved possession by signing a message that moves no funds. It can't be assigned to
+    /// a wallet before that.
     pub struct Proven = "key.proven" {
         /// The epoch of the shares that signed.
         pub epoch: u32,
-        /// Signatures of [`crate::approval_message::proof_of_possession`]: one, or for a multisig key one from each
-        /// cosigner, in the order of the descriptor.
+        /// Signatures of [`crate::approval_message::proof_of_possession`]: a single one, or for a
+        /// multisig key one from each cosigner, in descriptor order.
         pub signatures: Vec<Bytes>,
     }
 
-    /// One cosigner of a multisig key showed that it can sign. The others may take days.
+    /// One cosigner of a multisig key proved possession. Each is recorded separately, because the
+    /// others may take days.
     pub struct CosignerProven = "key.cosigner-proven" {
+        /// The key's current epoch.
         pub epoch: u32,
-        /// The cosigner's place in the key's descriptor, counted from 1.
+        /// The cosigner's 1-based position in the key's descriptor.
         pub place: u16,
-        /// Signs [`crate::approval_message::proof_of_possession`]. It has 64 bytes and is made like the wallet's
-        /// signatures, or it has 65 bytes as in BIP 137.
+        /// The signature of [`crate::approval_message::proof_of_possession`]: either 64 bytes, made
+        /// like the wallet's signatures, or 65 bytes as in BIP 137.
         pub signature: Bytes,
     }
 
-    /// The key signs for this wallet, and for no other.
+    /// The key was bound to a wallet.
     pub struct Assigned = "key.assigned" {
+        /// The only wallet that the key will sign for.
         pub wallet: WalletId,
     }
 
+    /// The ceremony failed, or its proposal was not approved. The key will never exist.
     pub struct CeremonyFailed = "key.ceremony-failed" {
+        /// A human-readable explanation.
         pub reason: String,
     }
 
-    /// Signing aborted cryptographically. No signer uses the key until a quorum decides.
+    /// A signing protocol aborted on a failed cryptographic check. No signer uses the key until a
+    /// quorum releases it.
     pub struct Quarantined = "key.quarantined" {
+        /// A human-readable description of the abort.
         pub reason: String,
-        /// The signer that has provably cheated, if the protocol can tell.
+        /// The signer that provably cheated, if the protocol identifies one.
         pub culprit: Option<SignerId>,
     }
 
-    /// An officer took the key out of use. No signer uses it until a quorum decides.
+    /// A security officer quarantined the key. No signer uses it until a quorum releases it.
     pub struct Halted = "key.halted" {
+        /// The security officer.
         pub user: UserId,
-        /// No personal data, because the log is never erased.
+        /// The officer's reason. Must not contain personal data, because the log is never erased.
         pub reason: String,
     }
 
-    /// A quorum let signers use the key again.
+    /// A quorum lifted the key's quarantine.
     pub struct Released = "key.released" {
+        /// The proposal that the quorum approved.
         pub proposal: ProposalId,
     }
 
-    /// Somebody asked a quorum to change who holds the shares. The public key stays the same.
+    /// A user requested a refresh or reshare, pending a quorum's approval. The public key stays the
+    /// same.
     pub struct ChangeRequested = "key.change-requested" {
+        /// The participants to drop or add.
         pub change: KeyChange,
-        /// The epoch of the new shares. Each try has its own number.
+        /// The epoch of the new shares. Each retry gets a new one.
         pub epoch: u32,
+        /// The proposal that the quorum votes on.
         pub proposal: ProposalId,
+        /// The user who requested the change.
         pub initiator: UserId,
     }
 
-    /// The quorum approved, so signers may begin.
+    /// The quorum approved the change, so signers may begin.
     pub struct ChangeApproved = "key.change-approved" {
+        /// The epoch of the new shares.
         pub epoch: u32,
     }
 
-    /// A try failed, so the same change starts again. Nothing of the failed try can be used.
+    /// A run of the change failed, so it restarts under a new epoch. Nothing from the failed run
+    /// can be reused.
     pub struct ChangeRetried = "key.change-retried" {
         /// The epoch of the new shares.
         pub epoch: u32,
-        /// Other participants can help this time.
+        /// The helpers for this run, which may differ from the previous run's. See
+        /// [`KeyChange::helpers`].
         pub helpers: Vec<SignerId>,
-        /// Why the last try failed.
+        /// Why the previous run failed.
         pub reason: String,
     }
 
     /// A participant has stored its share of the new epoch durably.
     pub struct EpochConfirmed = "key.epoch-confirmed" {
+        /// The confirming participant.
         pub signer: SignerId,
         /// The epoch of the new share.
         pub epoch: u32,
-        /// The same as before the change.
+        /// The public key, which must be the same as before the change.
         pub public_key: Bytes,
         /// The protocol's public key package, which is needed to combine partial signatures.
         pub public_package: Bytes,
-        /// Ed25519 by the signer's identity key, over [`crate::approval_message::epoch_confirmation`].
+        /// The Ed25519 signature of [`crate::approval_message::epoch_confirmation`] by the signer's
+        /// identity key.
         pub signature: Bytes,
     }
 
-    /// All participants have their new shares. From now on only these sign.
+    /// All participants confirmed their new shares. From now on, only those shares are used to
+    /// sign.
     pub struct EpochAdvanced = "key.epoch-advanced" {
+        /// The epoch that is now in use.
         pub epoch: u32,
-        /// The new participants, by number in the protocol.
+        /// The new participants, by 1-based protocol index.
         pub participants: BTreeMap<u16, SignerId>,
+        /// The public key package of the new shares.
         pub public_package: Bytes,
     }
 
     /// The change failed, so the old shares stay in use.
     pub struct ChangeFailed = "key.change-failed" {
-        /// The epoch that will never be in use.
+        /// The abandoned epoch, which is never used.
         pub epoch: u32,
+        /// A human-readable explanation.
         pub reason: String,
     }
 
-    /// A participant split its share among officers.
+    /// A participant split its share into backup shards, one for each officer.
     pub struct BackedUp = "key.backed-up" {
+        /// The participant whose share was backed up.
         pub signer: SignerId,
         /// The epoch of the share.
         pub epoch: u32,
-        /// By the signer's clock.
+        /// When the backup was made, by the signer's clock.
         pub taken_at: Timestamp,
-        /// How many shards restore the share.
+        /// How many shards are needed to restore the share.
         pub threshold: u16,
-        /// Who has a shard, in the order of the shards' numbers, which begin at 1.
+        /// The shard holders, ordered by shard number, starting at 1.
         pub officers: Vec<UserId>,
-        /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
-        /// the participant's public share.
+        /// The Feldman VSS commitment: `threshold` compressed points on the protocol's curve. The
+        /// first is the participant's public share.
         pub commitment: Vec<Bytes>,
-        /// Ed25519 by the signer's identity key, over [`crate::approval_message::backup`].
+        /// The Ed25519 signature of [`crate::approval_message::backup`] by the signer's identity
+        /// key.
         pub signature: Bytes,
     }
 
-    /// Officers showed that their shards restore the share.
+    /// Officers proved in a recovery drill that their shards restore the share.
     pub struct RecoveryDrilled = "key.recovery-drilled" {
+        /// The participant whose backup was tested.
         pub signer: SignerId,
         /// The epoch of the share.
         pub epoch: u32,
-        /// By the signer's clock.
+        /// When the drill took place, by the signer's clock.
         pub taken_at: Timestamp,
+        /// The officers whose shards were used: at least the backup's threshold.
         pub officers: Vec<UserId>,
-        /// Ed25519 by the signer's identity key, over [`crate::approval_message::drill`].
+        /// The Ed25519 signature of [`crate::approval_message::drill`] by the signer's identity
+        /// key.
         pub signature: Bytes,
     }
 
-    /// The key's wallet was rotated, and nothing in it is worth a sweep any more.
+    /// The key's wallet was rotated, and has no balance left that is worth a rotation transfer.
     pub struct Retired = "key.retired" {}
 }
 
-/// What a ceremony should generate.
+/// The parameters of a key ceremony.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CeremonyPlan {
+    /// The ID of the key to generate.
     pub key: KeyId,
+    /// How the key is generated and used.
     pub protocol: Protocol,
-    /// How many shares are needed to sign.
+    /// How many participants or cosigners are needed to sign. 1 for a single key.
     pub threshold: u16,
-    /// The participants. A participant's number in the protocol is its place here, counted from 1.
+    /// The signers that will hold the key. A participant's protocol index is its 1-based position
+    /// in this list.
     pub participants: Vec<SignerId>,
 }
 
-/// A cosigner of a multisig key that is not a signer: a file on an offline host, or a hardware
-/// device.
+/// An outside cosigner of a multisig key: one that is not a Strongroom signer, such as a key file
+/// on an offline host or a hardware wallet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cosigner {
+    /// The name shown to users. Unique within the key, and must satisfy [`Label::is_id`].
     pub name: Label,
-    /// The key expression (BIP 380), without derivation steps behind the key.
+    /// The key expression (BIP 380), without derivation steps after the key.
     pub key: String,
 }
 
-/// A change of who holds a key. It can't change the threshold, because refreshes that could were
-/// unsafe (CVE-2025-58359).
+/// A refresh or reshare of an MPC key. With no signer dropped or joining, it is a refresh.
+///
+/// It can't change the threshold, because refreshes that allowed that were unsafe (CVE-2025-58359).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyChange {
+    /// The key whose shares change.
     pub key: KeyId,
-    /// Signers that no longer hold the key.
+    /// The participants to remove.
     pub dropped: BTreeSet<SignerId>,
+    /// The signer to add, if any.
     pub joining: Option<Joining>,
-    /// The participants whose shares give the joining signer its share. As many as the threshold, and
-    /// all of them stay. If empty, the joining signer restores its share from the backup of the
-    /// participant whose number it gets. If nobody joins, helpers do the same as all other participants.
+    /// The participants that jointly compute the joining signer's share: exactly a threshold of
+    /// those that stay.
+    ///
+    /// If empty, the joining signer restores its share from the backup of the participant whose
+    /// index it takes. If no signer joins, helpers act like any other participant.
     pub helpers: Vec<SignerId>,
 }
 
-/// A signer that starts to hold a key.
+/// A signer that becomes a participant in a reshare.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Joining {
+    /// The new participant.
     pub signer: SignerId,
-    /// Its number in the protocol: that of a dropped participant, or the first free one.
+    /// Its 1-based protocol index: that of a dropped participant, or the first unused one.
     pub index: u16,
 }

@@ -1,5 +1,9 @@
-//! The ceremony that generates a key. In each round, every participant publishes a message in the
-//! log, so that all participants get the same. The key exists once all have confirmed the same one.
+//! The key generation ceremony (a DKG for MPC keys), as the [`Key`](super::Key) aggregate tracks
+//! it.
+//!
+//! The log serves as the broadcast channel: in each round every participant publishes one message
+//! there, so all of them receive the same messages. The key exists once every participant has
+//! confirmed the same public key. The cryptography itself runs in the signers.
 
 use super::{
     Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_ROUNDS, PossessionStatus,
@@ -9,8 +13,9 @@ use crate::{Bytes, ErrorCode, Refusal, SignerId};
 use std::collections::BTreeMap;
 
 impl ActiveKey {
+    /// Builds the epoch 1 state of a key from its completed ceremony.
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
-        // In round 1 of a multisig key, each participant has published its key expression.
+        // For a multisig key, each participant published its key expression in round 1.
         let expressions = match ceremony.plan.protocol.scheme() {
             KeyScheme::Multisig => ceremony.rounds.remove(&1).unwrap_or_default(),
             KeyScheme::Threshold | KeyScheme::SingleKey => BTreeMap::new(),
@@ -37,8 +42,8 @@ impl ActiveKey {
     }
 }
 
-/// Accepts a broadcast. The first round begins at once. Each further one begins after all
-/// participants have published the one before.
+/// Accepts a broadcast, for a ceremony or a change of shares. Round 1 is open from the start; each
+/// later round opens once all participants have published the previous one.
 pub(super) fn publish_round(
     rounds: &BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
     participants: usize,
@@ -57,7 +62,7 @@ pub(super) fn publish_round(
     let round = rounds.get(&published.round);
     match round.and_then(|round| round.get(&published.signer)) {
         None => Ok(vec![published.into()]),
-        // After a crash, the server may send the same message again.
+        // Idempotent, because the server may resend the message after a crash.
         Some(package) if *package == published.package => Ok(Vec::new()),
         Some(_) => ErrorCode::CeremonyDisagreement.refuse(format!(
             "signer {} already published another message in this round",
@@ -88,8 +93,8 @@ impl Ceremony {
         publish_round(&self.rounds, self.plan.participants.len(), published)
     }
 
-    /// The first participant generates a whole key. The others confirm it afterwards, because they
-    /// hold a copy.
+    /// Enforces the confirmation order for a single key: the first participant generates it and
+    /// must confirm first, because the others only hold copies.
     fn check_turn(&self, signer: SignerId) -> Result<(), Refusal> {
         match (self.plan.protocol.scheme(), self.plan.participants.first()) {
             (KeyScheme::SingleKey, Some(creator))
@@ -102,6 +107,8 @@ impl Ceremony {
         }
     }
 
+    /// Records a participant's confirmation, which must match the others'. The last one activates
+    /// the key.
     pub(super) fn confirm(&self, confirmed: Confirmed) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(confirmed.signer)?;
         self.check_turn(confirmed.signer)?;

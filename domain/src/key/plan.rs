@@ -1,14 +1,24 @@
-//! Checks whether a ceremony can be carried out. The quorum decides whether it may be.
+//! Validates a [`CeremonyPlan`] when a key is requested: the threshold, participants and cosigners
+//! must suit the key's scheme. Whether the key should be generated is the quorum's decision.
+//!
+//! *Participants* are Strongroom signers. A multisig key can also have outside *cosigners*, such as
+//! hardware wallets.
 
 use super::{CeremonyPlan, Cosigner, KeyScheme};
 use crate::{ErrorCode, Refusal, SignerId};
 use std::collections::BTreeSet;
 
-/// The longest key expression (BIP 380). An extended key has 111 bytes, and its origin has ten steps at most.
+/// The maximum length of a key expression (BIP 380). An extended key is 111 bytes, and its origin
+/// path has at most ten steps.
 const MAX_EXPRESSION_BYTES: usize = 256;
 
 impl CeremonyPlan {
-    /// Checks that the protocol can carry out this plan with these cosigners.
+    /// Checks that the protocol can generate this key with these outside cosigners.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::CeremonyPlan`] if the threshold, participants or cosigners don't suit the
+    /// scheme.
     pub fn check(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
         let participants = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
@@ -38,8 +48,9 @@ impl CeremonyPlan {
         }
     }
 
-    /// Needs at least one signer, because only signers read the log before they sign. The threshold
-    /// must be lower than the number of cosigners, because one key may be lost.
+    /// Validates a multisig plan. It needs at least one participant, because only signers verify
+    /// the log before signing. The threshold must be below the total number of keys, so that the
+    /// wallet survives losing one.
     fn check_cosigners(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
         let threshold = usize::from(self.threshold);
         let total = self.participants.len().saturating_add(cosigners.len());
@@ -73,7 +84,7 @@ impl CeremonyPlan {
         }
     }
 
-    /// A participant's number in the protocol, counted from 1.
+    /// Returns the signer's 1-based protocol index, if it is a participant.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
         let place = self.participants.iter().position(|participant| *participant == signer)?;
         u16::try_from(place.checked_add(1)?).ok()

@@ -1,13 +1,15 @@
-//! Proofs of possession: a key signs a text that moves nothing. A new key must do so before it gets a wallet,
-//! so that no deposit arrives at a key that can't sign. After a change of shares, the new ones do it
-//! again. The caller has verified the signatures, and auditors verify them again.
+//! Proofs of possession, in which a key signs a message that moves no funds.
+//!
+//! A new key must give one before it is assigned to a wallet, so that no deposit can reach a key
+//! that can't sign. The proof is repeated after each refresh or reshare. This module only tracks
+//! the proofs: the caller has verified the signatures, and auditors verify them again.
 
 use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Proven};
 use crate::{Bytes, ErrorCode, Refusal};
 
 impl ActiveKey {
-    /// What a proof of possession calls the key: its public key. A multisig key has none of its own, so its
-    /// descriptor is used.
+    /// Returns the bytes that identify this key in a proof of possession: its public key, or the
+    /// descriptor for a multisig key, which has no single public key.
     pub const fn proven_as(&self) -> &Bytes {
         match self.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => &self.public_key,
@@ -15,7 +17,11 @@ impl ActiveKey {
         }
     }
 
-    /// Refuses a key that has not yet shown that it can sign, so that it can't hold anything.
+    /// Checks that the key has proven possession, which it must before it can hold funds.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::KeyUnproven`] if it has not.
     pub fn check_proven(&self) -> Result<(), Refusal> {
         match self.proof {
             PossessionStatus::Given { .. } => Ok(()),
@@ -25,7 +31,8 @@ impl ActiveKey {
         }
     }
 
-    /// How many signatures the proof needs: one, or one from each cosigner.
+    /// Returns how many signatures the proof needs: one, or for a multisig key one from each
+    /// cosigner.
     pub(crate) fn required_signatures(&self) -> usize {
         match self.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => 1,
@@ -33,8 +40,8 @@ impl ActiveKey {
         }
     }
 
-    /// Only the first signature of each cosigner counts. The caller has verified it, so another one
-    /// adds nothing.
+    /// Records one multisig cosigner's signature. Only the first from each cosigner is kept: the
+    /// caller has verified it, so another adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
         if self.plan.protocol.scheme() != KeyScheme::Multisig {
             let reason = "the key has no cosigners: its participants sign one proof together";
@@ -60,6 +67,7 @@ impl ActiveKey {
         Ok(vec![proven.into()])
     }
 
+    /// Records the complete proof for the current epoch.
     pub(super) fn prove(&self, proven: Proven) -> Result<Vec<KeyEvent>, Refusal> {
         let required = self.required_signatures();
         if proven.signatures.len() != required {
@@ -67,7 +75,7 @@ impl ActiveKey {
                 format!("the proof needs {required} signatures, not {}", proven.signatures.len());
             return ErrorCode::KeyUnproven.refuse(reason);
         }
-        // The proof repeats the signatures that were verified and recorded one by one.
+        // A multisig proof must repeat the signatures that were verified and recorded individually.
         if self.plan.protocol.scheme() == KeyScheme::Multisig
             && !self.parts.values().eq(&proven.signatures)
         {
@@ -76,7 +84,7 @@ impl ActiveKey {
             return ErrorCode::KeyUnproven.refuse(reason);
         }
         self.check_epoch(proven.epoch)?;
-        // After a crash, the server may send the same proof again.
+        // Idempotent, because the server may resend the proof after a crash.
         let is_known = self.proof == PossessionStatus::Given { epoch: self.epoch };
         Ok(if is_known { Vec::new() } else { vec![proven.into()] })
     }

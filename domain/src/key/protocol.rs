@@ -1,17 +1,24 @@
-//! The protocols by which keys are generated and used.
+//! The supported key protocols, and the scheme that each belongs to: threshold (MPC), single key
+//! (HSM or Vault) or multisig.
+//!
+//! This module has only the properties that the domain's rules need. The signers implement the
+//! cryptography.
 
 use crate::{Bytes, text::named_enum};
 
 named_enum! {
-    /// The way in which a key is generated and used. Its name ends with a version. The meaning of a name never changes,
-    /// because old entries of the log contain it.
+    /// How a key is generated and how it signs.
+    ///
+    /// Each name ends with a version. The meaning of a name never changes, because old log entries
+    /// contain it.
     pub enum Protocol {
-        /// FROST on secp256k1 with Taproot tweaks (RFC 9591, BIP 340/341). Any *t* of *n* shares sign,
-        /// and the whole key exists nowhere.
+        /// FROST on secp256k1 with Taproot tweaks (RFC 9591, BIP 340/341). Any *t* of *n* shares
+        /// can sign, and the full key is never assembled.
         FrostSecp256k1Tr = "frost-secp256k1-tr/1",
-        /// FROST on edwards25519 (RFC 9591 §6.1): its signatures are plain Ed25519 ones (RFC 8032).
+        /// FROST on edwards25519 (RFC 9591 §6.1), which produces standard Ed25519 signatures (RFC
+        /// 8032).
         FrostEd25519 = "frost-ed25519/1",
-        /// ECDSA on secp256k1 by any *t* of *n* shares (Doerner, Kondi, Lee, shelat 2023).
+        /// DKLs23 *t*-of-*n* threshold ECDSA on secp256k1 (Doerner, Kondi, Lee, shelat 2023).
         Dkls23Secp256k1 = "dkls23-secp256k1/1",
         /// ECDSA on secp256k1, generated inside an HSM (PKCS#11) and not extractable.
         Pkcs11Secp256k1 = "pkcs11-secp256k1/1",
@@ -24,15 +31,16 @@ named_enum! {
         Pkcs11Rsa2048 = "pkcs11-rsa2048/1",
         /// Ed25519, generated inside Vault's or OpenBao's transit engine and not exportable.
         VaultEd25519 = "vault-ed25519/1",
-        /// *m* of *n* keys in a witness script (BIP 141, 67): each cosigner has a key of its own.
+        /// *m*-of-*n* multisig in a P2WSH witness script (BIP 141, 67).
         MultisigP2wsh = "multisig-p2wsh/1",
-        /// *m* of *n* keys in a tapscript (BIP 342): each cosigner has a key of its own.
+        /// *m*-of-*n* multisig in a tapscript (BIP 342).
         MultisigP2tr = "multisig-p2tr/1",
     }
 }
 
 impl Protocol {
-    /// The usual protocol for a new wallet: the one whose keys are in shares and make such signatures.
+    /// Returns the MPC protocol that produces this kind of signature, which is the default for a
+    /// new wallet.
     pub const fn in_shares(kind: crate::SignatureKind) -> Self {
         match kind {
             crate::SignatureKind::Taproot => Self::FrostSecp256k1Tr,
@@ -41,6 +49,7 @@ impl Protocol {
         }
     }
 
+    /// Returns the form in which the secret of this protocol's keys exists.
     pub const fn scheme(self) -> KeyScheme {
         match self {
             Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => {
@@ -55,8 +64,8 @@ impl Protocol {
         }
     }
 
-    /// Returns `true` if an air-gapped signer can hold such a key. The signer signs in one step, so
-    /// custodians visit it once for each signature.
+    /// Whether an air-gapped signer can hold such a key. It must be able to sign in one step, so
+    /// that each signature takes only one offline session.
     pub(crate) const fn can_be_offline(self) -> bool {
         match self {
             Self::Pkcs11Secp256k1
@@ -72,7 +81,8 @@ impl Protocol {
         }
     }
 
-    /// Returns `true` if these bytes have the length and the prefix of this protocol's public keys.
+    /// Whether `key` has the length and prefix of this protocol's public keys. Does not check that
+    /// it is a valid point or modulus.
     pub fn is_public_key(self, key: &Bytes) -> bool {
         let bytes = key.as_slice();
         match self {
@@ -84,7 +94,7 @@ impl Protocol {
             Self::FrostEd25519 | Self::Pkcs11Ed25519 | Self::VaultEd25519 => bytes.len() == 32,
             // SubjectPublicKeyInfo (RFC 5280 §4.1.2.7) with a modulus of 2048 bits and the exponent 65537.
             Self::Pkcs11Rsa2048 => bytes.len() == 294 && bytes.first() == Some(&0x30),
-            // Each cosigner has a public key, but the wallet's key as a whole has none.
+            // Each cosigner has a public key, but the multisig key as a whole has none.
             Self::MultisigP2wsh | Self::MultisigP2tr => bytes.is_empty(),
         }
     }
@@ -93,10 +103,10 @@ impl Protocol {
 /// The form in which a key's secret exists.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyScheme {
-    /// Any *t* of *n* shares sign, and the whole key exists nowhere.
+    /// An MPC key: any *t* of *n* shares can sign, and the full key is never assembled.
     Threshold,
-    /// A device has the whole key. Several devices can have the same one, and any of them signs.
+    /// An HSM or Vault holds the full key. Several can hold copies, and any one of them can sign.
     SingleKey,
-    /// Each cosigner has its own key, and the chain counts the signatures.
+    /// Each cosigner has its own key, and the chain enforces the threshold.
     Multisig,
 }

@@ -1,17 +1,20 @@
-//! The human or program that caused an entry. The server writes it for auditors, and no rule
-//! trusts it.
+//! Identifies the user or component that caused a log entry.
+//!
+//! The server records the actor for auditors. It is informational only: no rule relies on it.
 
 use crate::{SignerId, UserId};
 use std::fmt;
 
+/// The user or component that caused a log entry, as reported by the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Actor {
+    /// The administrative command that initializes the log or rolls it back.
     Genesis,
     /// A user or service account that called the API.
     User(UserId),
     /// The server's background worker.
     Worker,
-    /// The server's watcher of deposits.
+    /// The server's deposit watcher.
     Watcher,
     /// A signer, whose response the server recorded.
     Signer(SignerId),

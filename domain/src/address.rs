@@ -1,15 +1,21 @@
-//! Addresses and their derivation paths, as the log writes them. `chains` checks whether an address
-//! is valid on its network.
+//! On-chain addresses and their derivation paths, as stored in the event log.
+//!
+//! [`Address`] checks only length and character set. The `chains` crate checks that an address is
+//! valid on its network, and converts it to canonical form.
 
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr, sync::Arc};
 
-/// An address in its network's canonical spelling: bech32 and CashAddr in lower case, EIP-55 in
-/// mixed case. Copies share the text, because several indexes have it.
+/// An address in its network's canonical form: lowercase for bech32 and CashAddr, mixed case for
+/// EIP-55.
+///
+/// Clones share the string, because several indexes hold the same address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Address(Arc<str>);
 
+/// A string has the wrong length or characters for an [`Address`]. Holds the number of characters
+/// found.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "an address is 1 to 128 ASCII letters, digits, colons and underscores; found {0} characters or \
@@ -18,13 +24,15 @@ pub struct Address(Arc<str>);
 pub struct AddressError(usize);
 
 impl Address {
-    /// On an allowlist, this stands for everybody on the network.
+    /// The allowlist wildcard, which matches every address on the network.
     pub const ANY: &str = "any";
 
+    /// Returns the address as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
+    /// Returns whether this is the allowlist wildcard, [`Self::ANY`].
     pub fn is_any(&self) -> bool {
         self.as_str() == Self::ANY
     }
@@ -49,7 +57,7 @@ impl TryFrom<String> for Address {
 
     fn try_from(text: String) -> Result<Self, AddressError> {
         let is_length_valid = (1..=128).contains(&text.len());
-        // CashAddr has a colon, and a testnet of Cardano an underscore.
+        // CashAddr addresses contain a colon, and Cardano testnet addresses an underscore.
         if is_length_valid
             && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b':' || b == b'_')
         {
@@ -66,40 +74,46 @@ impl From<Address> for String {
     }
 }
 
-/// Identifies one of a wallet's addresses: the non-hardened BIP 32 path `branch/index` below its
-/// key.
+/// Identifies one of a wallet's addresses by the non-hardened BIP 32 path `branch/index` below the
+/// wallet's key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AddressPath {
+    /// Whether the address receives deposits or change.
     pub branch: Branch,
-    /// Counted from 0, below 2^31.
+    /// The zero-based index within the branch. Below 2^31.
     pub index: u32,
 }
 
 impl AddressPath {
-    /// The first deposit address. On networks with accounts the wallet pays all transfers from it.
+    /// The omnibus address, which is the first deposit address. On account-based networks, the
+    /// wallet pays withdrawals from it.
     pub const OMNIBUS: Self = Self::deposit(0);
 
+    /// Returns the path of the deposit address with this index.
     pub const fn deposit(index: u32) -> Self {
         Self { branch: Branch::Deposit, index }
     }
 }
 
-/// Other wallet software stops looking for payments after so many unused addresses in a row (BIP
-/// 44, "Address gap limit"). Strongroom can derive more, because clients need addresses before they
-/// pay.
+/// The number of consecutive unused addresses after which other wallet software stops scanning (BIP
+/// 44, "Address gap limit").
+///
+/// Strongroom can exceed it, because clients need their addresses before they deposit.
 pub const GAP_LIMIT: u32 = 20;
 
-/// BIP 44's split between addresses that receive payments and those that receive change.
+/// The `change` level of a BIP 44 path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Branch {
+    /// The external chain, which receives payments.
     Deposit,
+    /// The internal chain, which receives change.
     Change,
 }
 
 impl Branch {
-    /// The number in a BIP 44 path.
+    /// Returns the branch's number in a BIP 44 path.
     pub const fn number(self) -> u32 {
         match self {
             Self::Deposit => 0,

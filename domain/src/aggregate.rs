@@ -1,29 +1,41 @@
-//! An aggregate is the state of one stream of the log, such as a single transfer. It decides about
-//! commands by its own events alone. The functions in `decision` compare it with others.
+//! The [`Aggregate`] trait, on which the event-sourced domain model is built.
+//!
+//! A *stream* is the sequence of events about one entity, such as a transfer, and an *aggregate* is
+//! the state that results from them. An aggregate validates commands against its own state only.
+//! The functions in `decision/` enforce the rules that span several aggregates.
 
 use crate::{Refusal, Timestamp};
 
-/// Decides about commands from the events of one stream of the log.
+/// The state of one event stream. [`Default`] is the state before the first event.
 pub trait Aggregate: Default + Clone {
-    /// The first part of the stream's name.
+    /// The prefix of the stream's name, such as `account`.
     const KIND: &'static str;
+    /// The requests that the aggregate accepts.
     type Command;
+    /// The events in its stream.
     type Event: Clone + Into<crate::Event>;
 
-    /// Returns the events that follow from `command`, or the rule that forbids it. Changes nothing.
+    /// Returns the events that `command` produces, or the reason for refusing it. Has no side
+    /// effects.
     fn decide(&self, command: Self::Command) -> Result<Vec<Self::Event>, Refusal>;
 
-    /// Applies an event of an entry with this date. Fails only on a history that `decide` could not
-    /// have produced, which means that the log is corrupt.
+    /// Applies an event. `time` is the timestamp of its log entry.
+    ///
+    /// # Errors
+    ///
+    /// Fails only on a history that [`Self::decide`] could not have produced, which means that the
+    /// log is corrupt.
     fn evolve(&mut self, event: &Self::Event, time: Timestamp) -> Result<(), Corrupt>;
 }
 
-/// The log contains an event that can't have happened. The program must stop and alert an operator.
+/// The log contains an impossible event. The process must stop and alert an operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the log is corrupt: {event} cannot follow while the {aggregate} is {state}")]
 pub struct Corrupt {
+    /// The kind of aggregate, such as `account`.
     pub aggregate: &'static str,
     /// The aggregate's state before the event.
     pub state: &'static str,
+    /// The event's type, such as `account.posted`.
     pub event: &'static str,
 }

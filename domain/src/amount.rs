@@ -1,63 +1,77 @@
-//! Amounts of an asset, with checked arithmetic and without floats.
+//! Asset amounts as integers in base units, and conversions to and from decimal notation.
+//!
+//! All arithmetic is explicitly checked or saturating, and nothing goes through floating point.
 
 use crate::{TextError, text::as_text};
 use std::{fmt, str::FromStr};
 
-/// A quantity of one asset in its base unit: satoshi, wei. Never negative.
+/// A non-negative quantity of one asset in its base unit, such as satoshi or wei.
 ///
-/// In JSON it is a decimal string, because many parsers lose integers above 2^53.
+/// Serialized as a decimal string, because many JSON parsers lose precision above 2^53.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Amount(u128);
 
 /// How [`Amount::from_json_number`] treats a fraction of a base unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rounding {
+    /// Rejects the number.
     Refuse,
+    /// Rounds up to the next base unit.
     Up,
+    /// Discards the fraction.
     Down,
 }
 
 impl Amount {
+    /// An amount of zero.
     pub const ZERO: Self = Self(0);
     pub(crate) const MAX: Self = Self(u128::MAX);
 
+    /// Creates an amount from a number of base units.
     pub const fn new(units: u128) -> Self {
         Self(units)
     }
 
+    /// Returns the number of base units.
     pub const fn units(self) -> u128 {
         self.0
     }
 
+    /// Returns whether the amount is zero.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
 
-    /// Returns `None` on overflow. There is no `+`, so that every sum is checked.
+    /// Adds, returning `None` on overflow. `Add` is deliberately not implemented, so that every sum
+    /// handles overflow.
     #[must_use]
     pub fn checked_add(self, other: Self) -> Option<Self> {
         self.0.checked_add(other.0).map(Self)
     }
 
-    /// Returns `None` if the result would be negative.
+    /// Subtracts, returning `None` if the result would be negative.
     #[must_use]
     pub fn checked_sub(self, other: Self) -> Option<Self> {
         self.0.checked_sub(other.0).map(Self)
     }
 
-    /// Returns the largest amount on overflow, which is above every limit.
+    /// Adds, returning the maximum amount on overflow, which exceeds every limit.
     #[must_use]
     pub const fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
+    /// Subtracts, returning zero if the result would be negative.
     #[must_use]
     pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// Reads an amount in the asset's main unit as other programs write it, such as `0.00001` or `1e-05`. Works on
-    /// the digits, because a float would lose some. `None` if it is negative, too large, or not a number.
+    /// Parses a JSON number in whole units of an asset with `decimals` decimal places, such as
+    /// `0.00001` or `1e-05`.
+    ///
+    /// Works on the digits, because a float would lose precision. Returns `None` if the number is
+    /// negative, too large or malformed, or if [`Rounding::Refuse`] rejects it.
     pub fn from_json_number(number: &str, decimals: u8, rounding: Rounding) -> Option<Self> {
         let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
@@ -66,7 +80,8 @@ impl Amount {
         if !is_digits(whole) || !is_digits(fraction) {
             return None;
         }
-        // In base units, the decimal point stands after so many digits. The exponent's type limits the padding.
+        // Find the position of the decimal point in base units. Parsing the exponent as `i16`
+        // bounds the zero padding.
         let shift = isize::from(exponent.parse::<i16>().ok()?).checked_add(decimals.into())?;
         let point = whole.len().saturating_add_signed(shift);
         let mut digits = format!("{whole}{fraction}");
@@ -81,8 +96,8 @@ impl Amount {
         }
     }
 
-    /// Writes the amount in the asset's main unit, with all decimal places. For example, 50000000 satoshi
-    /// with 8 decimals are `0.50000000` bitcoin.
+    /// Formats the amount in whole units, with all decimal places. For example, 50000000 satoshi
+    /// with 8 decimals is `0.50000000`.
     pub fn with_decimals(self, decimals: u8) -> String {
         let places = usize::from(decimals);
         if places == 0 {
@@ -110,7 +125,8 @@ impl FromStr for Amount {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        // "+5" and "007" parse too, but would give one event two hashes.
+        // Accept only the canonical form. "+5" and "007" would parse, but would give one event two
+        // hashes.
         let units = text.parse::<u128>().ok().filter(|units| units.to_string() == text);
         units.map(Self).ok_or_else(|| {
             TextError(format!(

@@ -1,8 +1,11 @@
-//! Writes a map as a list of pairs, because the keys of a JSON map must be text. For `#[serde(with)]`.
+//! A `#[serde(with = "…")]` adapter that stores a map as a list of pairs.
+//!
+//! Use it for maps with structured keys, because JSON object keys must be strings.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 
+/// Serializes a map as a list of `[key, value]` pairs, in key order.
 pub fn serialize<K: Serialize, V: Serialize, S: Serializer>(
     map: &BTreeMap<K, V>,
     serializer: S,
@@ -10,6 +13,7 @@ pub fn serialize<K: Serialize, V: Serialize, S: Serializer>(
     serializer.collect_seq(map)
 }
 
+/// Deserializes a map from a list of `[key, value]` pairs. If a key repeats, its last value wins.
 pub fn deserialize<'de, K, V, D>(deserializer: D) -> Result<BTreeMap<K, V>, D::Error>
 where
     K: Deserialize<'de> + Ord,

@@ -1,6 +1,9 @@
-//! The assets that wallets hold: a network's native asset, and the tokens and items of collections
-//! (NFTs) that the policy admits. An asset's name contains no contract, because humans read it.
-//! Only the policy says which contract is meant.
+//! The assets that wallets hold: each network's native asset, and the tokens and NFTs that the
+//! policy admits.
+//!
+//! An [`Asset`] is a human-readable name such as `polygon/usdc`, and contains no contract address.
+//! Only the policy's [`Tokens`] map it to a contract. A *collection* is an NFT contract, and each
+//! of its *items* is a separate asset.
 
 use crate::{Address, Amount, Network, TextError, nft_id::NftId, text::as_text};
 use serde::{Deserialize, Serialize};
@@ -14,19 +17,22 @@ use std::{
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Asset {
     network: Network,
-    /// `None` for the native coins.
+    /// `None` for the native asset.
     token: Option<Symbol>,
-    /// The item's number. `None` for a collection itself, because wallets hold only its items, and for all other assets.
+    /// The NFT's ID. `None` for fungible assets and for a collection itself, which wallets can't
+    /// hold.
     item: Option<NftId>,
 }
 
 /// Amounts by asset. A missing entry means zero.
 pub type AssetAmounts = BTreeMap<Asset, Amount>;
 
-/// The names of reports' counters contain those of assets, and have at most 40 characters. So symbols are short.
+/// Symbols are short because the names of projection counters, which are limited to 40 characters,
+/// contain asset names.
 const MAX_SYMBOL_CHARS: usize = 12;
 
-/// Up to 12 characters of `a-z` and `0-9`, followed by zeros. An array, so that assets can be copied.
+/// Up to 12 characters of `a-z` and `0-9`, padded with zero bytes. An array, so that [`Asset`] is
+/// `Copy`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Symbol([u8; MAX_SYMBOL_CHARS]);
 
@@ -62,34 +68,37 @@ impl Asset {
         Self { network, token: None, item: None }
     }
 
-    /// An item of this collection.
+    /// Returns the NFT with ID `item` in this collection.
     #[must_use]
     pub const fn with_item(self, item: NftId) -> Self {
         Self { item: Some(item), ..self }
     }
 
-    /// The number of an item in its collection. `None` for all other assets.
+    /// Returns the NFT's ID within its collection, or `None` if the asset is not an NFT.
     pub const fn item(self) -> Option<NftId> {
         self.item
     }
 
-    /// An item's collection, or any other asset itself. Policies and sums over many assets use it, because anybody can
-    /// make more items.
+    /// Returns an NFT's collection, or any other asset unchanged.
+    ///
+    /// Policies and totals over many assets use this, because third parties can mint any number of
+    /// items.
     #[must_use]
     pub const fn without_item(self) -> Self {
         Self { item: None, ..self }
     }
 
+    /// Returns the network that the asset exists on.
     pub const fn network(self) -> Network {
         self.network
     }
 
-    /// Whether the network's fees are paid in this asset.
+    /// Returns whether this is the network's native asset, in which fees are paid.
     pub const fn is_native(self) -> bool {
         self.token.is_none()
     }
 
-    /// The ticker in upper case. All items of a collection have the same.
+    /// Returns the ticker in uppercase. All items of a collection share one.
     pub fn symbol(self) -> String {
         match self.token {
             None => self.network.symbol().to_owned(),
@@ -141,21 +150,23 @@ pub struct TokenId {
 }
 
 impl TokenId {
-    /// The standard that the token's contract follows, for example `erc20`.
+    /// Returns the standard that the token's contract implements, such as `erc20`.
     pub fn standard(&self) -> &str {
         &self.standard
     }
 
+    /// Returns the address of the token's contract.
     pub const fn contract(&self) -> &Address {
         &self.contract
     }
 
-    /// Whether its contract has numbered items, each of which is an asset of its own.
+    /// Returns whether the contract is an NFT collection (ERC-721 or ERC-1155), whose items are
+    /// separate assets.
     pub fn is_collection(&self) -> bool {
         ["erc721", "erc1155"].contains(&self.standard())
     }
 
-    /// The same token, with another spelling of its contract's address.
+    /// Replaces the contract address. Used to convert it to canonical form.
     #[must_use]
     pub fn with_contract(self, contract: Address) -> Self {
         Self { contract, ..self }
@@ -190,17 +201,18 @@ impl FromStr for TokenId {
 
 as_text!(TokenId);
 
-/// A token or a collection that a quorum has admitted.
+/// A token or an NFT collection that a quorum has admitted to the policy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {
-    /// Never changes, because old entries would then mean another token.
+    /// The token's standard and contract. Immutable, because earlier log entries would otherwise
+    /// refer to a different token.
     pub id: TokenId,
-    /// Base units per unit, as a power of ten, as the token's contract says. Never changes, because
-    /// approvers have read amounts with it. 0 for a collection.
+    /// The number of decimal places, as the contract reports it, or 0 for a collection. Immutable,
+    /// because approvers have read amounts formatted with it.
     pub decimals: u8,
-    /// The smallest amount that is swept out of a rotated wallet, in base units. It must be worth
-    /// the fee. For a collection, the least number of the same item.
+    /// The smallest amount that a key rotation moves out of the old wallet, in base units. It must
+    /// be worth the fee. For a collection, the minimum quantity of a single item.
     pub min_sweep: Amount,
     /// Whether payments in this token are refused. Sweeps leave it behind, but deposits are still
     /// credited.
@@ -208,32 +220,35 @@ pub struct Token {
     pub closed: bool,
 }
 
-/// The tokens of a policy. Each collection has one entry for all of its items.
+/// The tokens that a policy admits. A collection has one entry for all of its items.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Tokens(pub BTreeMap<Asset, Token>);
 
 impl Token {
-    /// Whether a sweep moves this amount. Closed tokens stay, because their contract may refuse to
-    /// move them.
+    /// Returns whether a sweep moves this amount. Closed tokens are left behind, because their
+    /// contract may reject the transfer.
     pub fn is_swept(&self, amount: Amount) -> bool {
         !self.closed && amount >= self.min_sweep
     }
 }
 
 impl Tokens {
+    /// Returns whether the policy admits no tokens.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns `None` for native coins, for what the policy doesn't admit, and for a collection
-    /// itself.
+    /// Returns the entry of a fungible token, or of an NFT's collection.
+    ///
+    /// Returns `None` for a native asset, for an asset that the policy doesn't admit, and for a
+    /// collection without an item.
     pub fn get(&self, asset: Asset) -> Option<&Token> {
         let token = self.0.get(&asset.without_item());
         token.filter(|token| token.id.is_collection() == asset.item.is_some())
     }
 
-    /// Says for humans which token an asset is, with its whole contract.
+    /// Describes an asset for users, with its full contract address.
     pub fn identify(&self, asset: Asset) -> String {
         match self.get(asset) {
             None => format!("{asset} is not admitted"),
@@ -242,22 +257,25 @@ impl Tokens {
         }
     }
 
+    /// Returns the tokens and collections on `network`.
     pub fn on(&self, network: Network) -> impl Iterator<Item = (Asset, &Token)> {
         let tokens = self.0.iter().map(|(asset, token)| (*asset, token));
         tokens.filter(move |(asset, _)| asset.network() == network)
     }
 
-    /// Whether clients are credited with everything that this contract pays. Not with items of a
-    /// collection: their clients need accounts in them first. Ignores upper and lower case, which
-    /// only serve as a checksum (EIP-55).
+    /// Returns whether `contract` is an admitted fungible token, so that all its deposits are
+    /// credited.
+    ///
+    /// False for a collection, because a client needs an account in each item first. The comparison
+    /// ignores case, which is only a checksum (EIP-55).
     pub fn credits_all(&self, network: Network, contract: &Address) -> bool {
         let has_contract =
             |token: &Token| token.id.contract().as_str().eq_ignore_ascii_case(contract.as_str());
         self.on(network).any(|(_, token)| has_contract(token) && !token.id.is_collection())
     }
 
-    /// Base units per unit, as a power of ten, also of a collection. `None` for tokens that the
-    /// policy doesn't admit.
+    /// Returns the asset's number of decimal places, or `None` if the policy doesn't admit it.
+    /// Unlike [`Self::get`], accepts a collection without an item.
     pub fn decimals(&self, asset: Asset) -> Option<u8> {
         if asset.is_native() {
             Some(asset.network().decimals())
@@ -277,7 +295,8 @@ impl Tokens {
         }
     }
 
-    /// Adds the base units, for users who compare: `0.50000000 LTC (50000000 litoshi)`.
+    /// Like [`Self::brief`], but adds the amount in base units for exact comparison:
+    /// `0.50000000 LTC (50000000 litoshi)`.
     pub fn quantity(&self, amount: Amount, asset: Asset) -> String {
         let brief = self.brief(amount, asset);
         let unit = if asset.is_native() { asset.network().base_unit() } else { "base units" };
@@ -294,7 +313,7 @@ mod tests {
 
     const USDC: &str = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
 
-    /// A token never has the name of the native coins.
+    /// A token can never have the native asset's name.
     #[test]
     fn an_asset_has_one_name() {
         for (text, is_native) in
@@ -311,7 +330,7 @@ mod tests {
         assert!("litecoin/btc".parse::<Asset>().is_err(), "no token lives on Litecoin");
     }
 
-    /// Policies name its collection.
+    /// The policy lists only the item's collection.
     #[test]
     fn an_item_is_an_asset_of_its_own() {
         let bayc: Asset = "ethereum/bayc".parse().unwrap();

@@ -1,6 +1,10 @@
-//! Observers are programs of other operators, with chain nodes of their own. They compare what the log says of
-//! blockchains with their nodes, and sign what is true. This file has what they sign, and who has agreed so far.
-//! `decision/observers.rs` says how many must agree.
+//! Attestations: signed confirmations that the log's claims about a blockchain are true.
+//!
+//! Signers have no chain access, so they can't tell whether a deposit or a payment really happened.
+//! *Observers* close that gap: they are services run by independent operators, which compare the
+//! log with their own chain nodes and sign the facts that match. This module defines those facts
+//! and tracks who has attested to each. `decision/observers.rs` decides how many attestations are
+//! required.
 
 pub use crate::reconciliation::Observed;
 use crate::{
@@ -13,63 +17,79 @@ use std::{
     fmt,
 };
 
-/// The most facts that one signature covers, so that its entry stays small.
+/// The maximum number of facts in one attestation, which keeps its log entry small.
 pub const MAX_FACTS: usize = 1_000;
 
-/// Something that the log says of a blockchain, and that signers can't see.
+/// A claim in the log about on-chain state, which signers can't verify themselves.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AttestedFact {
-    /// The deposit is final on its chain, exactly as the log has it.
+    /// The deposit is confirmed on chain, exactly as the log records it.
     Deposit(DepositId),
-    /// The address of an open discrepancy has the surplus, and no deposit explains it.
+    /// The address of an open discrepancy holds the reported surplus, and no deposit explains it.
     Discrepancy(DiscrepancyId),
-    /// The confirmed payment is final in its block, and cost what the log says.
+    /// The transfer's payment is confirmed in the recorded block, at the recorded cost.
     Paid(TransferId),
-    /// No attempt up to this one has paid anybody, or still can.
-    Unpaid { transfer: TransferId, attempt: u32 },
-    /// The wallet holds what the open proof of reserves counts.
-    Reserve { epoch: u32, wallet: WalletId },
+    /// No attempt of the transfer, up to and including `attempt`, has paid or can still pay.
+    Unpaid {
+    /// The unpaid transfer.
+    transfer: TransferId,
+    /// The number of the last attempt that the fact covers.
+    attempt: u32,
+    },
+    /// The wallet holds the funds that the open proof of reserves counts for it.
+    Reserve {
+    /// The number of the proof of reserves.
+    epoch: u32,
+    /// The wallet whose funds were counted.
+    wallet: WalletId,
+    },
 }
 
-/// An observer's statement that its own nodes show these facts.
+/// An observer's signed confirmation that its own nodes show these facts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Attestation {
+    /// The confirmed facts, at most [`MAX_FACTS`].
     pub facts: BTreeSet<AttestedFact>,
-    /// Over [`crate::approval_message::attestation`].
+    /// The observer's signature over [`crate::approval_message::attestation`].
     pub signed: ServiceAccountSignature,
 }
 
+/// The party that attested to a fact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ObservedBy {
-    /// A service account with the role observer.
+    /// A service account with the observer role.
     Observer(UserId),
-    /// A quorum of compliance officers, who have looked at the chain. They replace all observers.
+    /// A quorum of compliance officers who checked the chain manually. Their approval substitutes
+    /// for all observers.
     Officers(ProposalId),
 }
 
-/// The agreements about facts that something still waits for.
+/// The attestations collected so far for facts that are still needed.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Attestations {
+    /// The parties that have attested to each fact.
     #[serde(with = "crate::as_list")]
     agreed: BTreeMap<AttestedFact, Vec<ObservedBy>>,
-    /// The date of each observer's newest entry.
+    /// The timestamp of each observer's latest log entry.
     last_entries: BTreeMap<UserId, Timestamp>,
     /// The wallets whose funds a reorg has changed since the open proof of reserves began.
     reorged_wallets: BTreeSet<WalletId>,
 }
 
 impl AttestedFact {
-    /// Returns the fact that none of a transfer's attempts so far can pay. `None` if it has none, or is over.
+    /// Returns the fact that none of a transfer's attempts so far can pay, or `None` if the
+    /// transfer has no attempts or has ended.
     pub fn unpaid(transfer: &Transfer) -> Option<Self> {
         let attempts = transfer.attempts()?;
         let transfer = attempts.request.intent.transfer;
         Some(Self::Unpaid { transfer, attempt: attempts.current.attempt })
     }
 
-    /// Returns the fact on which a transfer's end depends: that it is paid if the log has confirmed it, or else unpaid.
+    /// Returns the fact that is needed to end a transfer: [`Self::Paid`] if the log records it as
+    /// confirmed, and otherwise [`Self::Unpaid`].
     pub fn for_transfer(transfer: &Transfer) -> Option<Self> {
         let Transfer::Confirmed(payment) = transfer else { return Self::unpaid(transfer) };
         Some(Self::Paid(payment.attempts.request.intent.transfer))
@@ -93,21 +113,24 @@ impl fmt::Display for AttestedFact {
 }
 
 impl Attestations {
-    /// Returns who has agreed about a fact.
+    /// Returns the parties that have attested to `fact`.
     pub fn authors(&self, fact: AttestedFact) -> &[ObservedBy] {
         self.agreed.get(&fact).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Returns the facts about which somebody has agreed.
+    /// Returns the facts that have at least one attestation.
     pub fn facts(&self) -> impl Iterator<Item = AttestedFact> {
         self.agreed.keys().copied()
     }
 
-    /// Returns the date of an observer's newest entry. An observer writes none while nothing waits for it.
+    /// Returns the timestamp of an observer's latest log entry. An old one doesn't imply an outage,
+    /// because an observer writes nothing while no fact awaits it.
     pub fn last_entry(&self, observer: UserId) -> Option<Timestamp> {
         self.last_entries.get(&observer).copied()
     }
 
+    /// Returns whether a reorg has changed the wallet's funds since the open proof of reserves
+    /// began.
     pub(crate) fn had_reorg(&self, wallet: WalletId) -> bool {
         self.reorged_wallets.contains(&wallet)
     }
@@ -125,19 +148,20 @@ impl Attestations {
         }
     }
 
-    /// Forgets who agreed about a fact, because it is used up, or the log says something else now.
+    /// Discards the attestations of a fact that is no longer needed, or whose content in the log
+    /// has changed.
     pub(crate) fn forget(&mut self, fact: AttestedFact) {
         self.agreed.remove(&fact);
     }
 
-    /// Forgets who agreed about the wallets of a proof of reserves that is closed.
+    /// Discards the attestations for a proof of reserves that has closed.
     pub(crate) fn forget_reserves(&mut self) {
         self.agreed.retain(|fact, _| !matches!(fact, AttestedFact::Reserve { .. }));
         self.reorged_wallets.clear();
     }
 
-    /// Forgets all agreements, because the governance configuration has changed. So neither a removed observer nor a stolen key counts,
-    /// and no agreement under an older policy. Observers sign again by themselves.
+    /// Discards all attestations after a governance change, so that none counts from a removed
+    /// observer, a stolen key or an older policy. Observers attest again automatically.
     pub(crate) fn forget_all(&mut self) {
         self.agreed.clear();
     }

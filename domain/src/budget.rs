@@ -1,70 +1,81 @@
-//! Limits what internal transfers may cost, because nobody approves them one by one. Each must be worth
-//! its cost, and a quorum limits the total of each rotation and of each day's fee budget.
+//! Fee budgets, which cap the cost of internal transfers (sweeps, consolidations and other
+//! transfers between our own addresses).
+//!
+//! Internal transfers have no individual approval, so a compromised server could use them to burn
+//! funds on fees. Two limits prevent that: each transfer must be worth its fee, and a quorum caps
+//! the total per key rotation and per day. `decision/internal_transfers.rs` enforces both.
 
 use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// If an internal transfer costs 1 of 21 parts, 20 times the cost arrives.
+/// If the fee is at most 1/21 of the amount, at least 20 times the fee arrives.
 const PARTS_PER_COST: u128 = 21;
 
-/// The most that an internal transfer of `amount` may cost, so that it delivers at least 20 times its cost.
+/// Returns the maximum fee for an internal transfer of `amount`, such that it delivers at least 20
+/// times its fee.
 pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
     Amount::new(amount.units().checked_div(PARTS_PER_COST).unwrap_or_default())
 }
 
-/// What moves were authorized to cost, in one rotation or on one day. Costs that the server reports
-/// later don't count, because it could report less.
+/// The fees authorized for internal transfers in one key rotation or on one day.
+///
+/// It counts authorized fees and ignores the actual fees that the server reports later, because the
+/// server could understate them.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FeeBudget {
-    /// Days since 1970 (UTC). 0 for a rotation.
+    /// The current day, in days since the Unix epoch (UTC). 0 for a rotation's budget.
     day: u64,
-    /// Cost of the internal transfers that are over.
+    /// The total cost of the internal transfers that have ended.
     over: Amount,
     under_way: BTreeMap<TransferId, Reservation>,
 }
 
+/// The part of the budget that one unfinished internal transfer uses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Reservation {
-    /// The most that it may cost. Counts until the internal transfer is over.
+    /// The most that the transfer may cost. Counts against the budget until the transfer ends.
     most: Amount,
-    /// Cost of the most expensive attempt, because they exclude each other, or of all attempts if each can
-    /// cost its fee. Only this counts once the internal transfer is over.
+    /// What counts once the transfer ends: the fee of its most expensive attempt, because attempts
+    /// conflict with each other, or the sum of all on networks that can charge for each.
     cost: Amount,
-    /// A reorg has undone it, after it had given back what it didn't need.
+    /// Whether a reorg reverted the transfer after it had released its unused reservation.
     is_reopened: bool,
 }
 
 impl Reservation {
-    /// A reopened move counts only once it has a cancellation, so that several of them don't block each other.
+    /// Returns whether the reservation counts against the budget. A reopened transfer counts only
+    /// once it has a cancellation, so that several reopened transfers don't block each other.
     fn counts(&self) -> bool {
         !self.is_reopened || !self.cost.is_zero()
     }
 }
 
-/// A day in microseconds, as timestamps count.
+/// One day in microseconds, the unit of [`Timestamp`].
 const DAY_US: u64 = 86_400_000_000;
 
 impl FeeBudget {
-    /// Begins a new day if `at` is in one. Internal transfers that are not over count on the new day too.
+    /// Returns the budget as of `at`, reset if a new day has begun. Unfinished internal transfers
+    /// carry over to the new day.
     #[must_use]
     pub fn on(self, at: Timestamp) -> Self {
         let day = at.micros().checked_div(DAY_US).unwrap_or_default();
         if day > self.day { Self { day, over: Amount::ZERO, ..self } } else { self }
     }
 
-    /// What all internal transfers were authorized to cost. The largest amount on overflow.
+    /// Returns the total that counts against the budget so far. Saturates on overflow.
     pub fn authorized(&self) -> Amount {
         let counted = self.under_way.values().filter(|planned| planned.counts());
         counted.fold(self.over, |sum, planned| sum.saturating_add(planned.most))
     }
 
-    /// What is left of a total that a quorum approved.
+    /// Returns how much remains of the `total` that a quorum approved.
     pub fn left(&self, total: Amount) -> Amount {
         total.saturating_sub(self.authorized())
     }
 
-    /// Refuses an internal transfer that may cost more than is left of the approved `total`.
+    /// Refuses a new internal transfer if its maximum cost, `most`, exceeds what remains of
+    /// `total`.
     pub(crate) fn check(&self, most: Amount, total: Amount) -> Result<(), Refusal> {
         let left = self.left(total);
         if most <= left {
@@ -77,25 +88,27 @@ impl FeeBudget {
         ErrorCode::Budget.refuse(reason)
     }
 
-    /// Counts a new internal transfer, with the most that it may cost.
+    /// Reserves `most` for a new internal transfer.
     pub(crate) fn begin(&mut self, id: TransferId, most: Amount) {
         self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: false });
     }
 
-    /// Notes an internal transfer that a reorg has undone. Its earlier attempts are counted already, and only a cancellation
-    /// can follow them.
+    /// Reopens an internal transfer that a reorg reverted. Its earlier attempts are already
+    /// counted, and only a cancellation can follow them.
     pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
         self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: true });
     }
 
-    /// Checks the first cancellation of a reopened move like a new internal transfer. Otherwise a server could call many cheap moves
-    /// confirmed, call them reverted, and cancel each at its max fee once users have given it up.
+    /// Checks the first cancellation of a reopened transfer as if it were a new internal transfer.
+    ///
+    /// Otherwise a compromised server could report many cheap transfers as confirmed and then as
+    /// reverted, and cancel each at its max fee once users had approved canceling it.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
     }
 
-    /// Notes what an attempt of the internal transfer was authorized to cost.
+    /// Records the authorized fee of one of the transfer's attempts.
     pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
         if let Some(planned) = self.under_way.get_mut(&id) {
             let adds_up = funds.charges_each_attempt();
@@ -104,7 +117,7 @@ impl FeeBudget {
         }
     }
 
-    /// From now on the internal transfer counts with the cost of its attempts.
+    /// Ends an internal transfer, replacing its reservation with the cost of its attempts.
     pub(crate) fn end(&mut self, id: TransferId) {
         if let Some(planned) = self.under_way.remove(&id) {
             self.over = self.over.saturating_add(planned.cost);
@@ -144,7 +157,7 @@ mod tests {
         }
         budget.end(id(1));
         assert_eq!(budget.authorized(), Amount::new(90));
-        // A clock that is a little behind begins no new day.
+        // A clock that is slightly behind doesn't start a new day.
         assert_eq!(budget.clone().on(at(2)), budget);
         let mut next = budget.on(at(4));
         assert_eq!(next.authorized(), Amount::new(60));
@@ -166,7 +179,7 @@ mod tests {
         budget.check_cancellation(id(2), TOTAL).unwrap();
     }
 
-    /// After that, it counts at its highest fee.
+    /// After that, it counts at the fee of its most expensive attempt.
     #[test]
     fn an_internal_transfer_counts_at_its_max_fee_until_it_is_over() {
         let mut budget = FeeBudget::default();

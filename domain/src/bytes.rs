@@ -1,20 +1,25 @@
-//! Public bytes, which events and messages write as lower-case hex.
+//! [`Bytes`], the type for non-secret binary data in events and signed messages.
+//!
+//! It is formatted and serialized as lowercase hex. Parsing accepts only that form, so that each
+//! value has one encoding and therefore one hash.
 
 use crate::{TextError, text::as_text};
 use base16ct::lower;
 use std::{fmt, str::FromStr};
 
-/// Public bytes, such as a key, a signature or a transaction. Never a secret, because this type can
-/// be printed.
+/// Non-secret bytes, such as a public key, a signature or a transaction.
+///
+/// Never use it for secrets, because `Debug` and `Display` print the contents.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Bytes(pub Vec<u8>);
 
 impl Bytes {
+    /// Returns the bytes as a slice.
     pub fn as_slice(&self) -> &[u8] {
         &self.0
     }
 
-    /// Returns `None` unless there are exactly `N` bytes.
+    /// Returns the bytes as an array, or `None` if there are not exactly `N`.
     pub fn array<const N: usize>(&self) -> Option<[u8; N]> {
         self.0.as_slice().try_into().ok()
     }

@@ -1,14 +1,16 @@
-//! Protects against a server that falsely reports a cancellation as final. The account gets its
-//! money back, but readers of the log can't know whether the payment took effect instead. So the
-//! account's next payments must spend outputs of the cancellation, and are invalid if it never took
-//! effect.
+//! Prevents a double payment when a compromised server falsely reports a cancellation as confirmed.
 //!
-//! Whatever spends these outputs leaves change, which takes their place. This ends when the account
-//! has paid as much as it got back, or when no change is left. It works only on networks with UTXOs
-//! (decision 0008).
+//! A *cancellation* double-spends a payment's UTXOs back to the wallet, and the account is then
+//! refunded. But signers have no chain access, so they can't tell whether the payment confirmed
+//! instead. The account's next payments must therefore spend an output of the cancellation, which
+//! makes them invalid if it never confirmed.
 //!
-//! A cancellation that observers have attested doesn't rest on the server's word, so the funds that it returns are
-//! unrestricted.
+//! The requirement passes to the change of whichever transaction spends those outputs. It ends when
+//! the account has paid out as much as it was refunded, or when no change is left. This works only
+//! on UTXO networks (decision 0008).
+//!
+//! A cancellation that observers have attested to doesn't rely on the server's report, so its
+//! refund is unrestricted.
 
 use crate::{
     AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId,
@@ -20,45 +22,48 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For each account, the transactions whose outputs its next payment must spend. If another
-/// account's payment spends them, that payment's transaction takes their place.
+/// For each account, the transactions whose outputs its next payment must spend.
+///
+/// If another account's payment spends those outputs, that payment's transaction replaces them
+/// here.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cancellations(BTreeMap<AccountId, BTreeMap<Txid, Returned>>);
 
-/// Outputs of ours that an account must spend next.
+/// A refund that is tied to the outputs of one transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Returned {
-    /// The wallet that has the transaction's outputs.
+    /// The wallet that owns the transaction's outputs.
     wallet: WalletId,
-    /// What the account has not paid again.
+    /// The part of the refund that the account has not yet paid out again.
     amount: Amount,
 }
 
-/// A transaction of the Bitcoin family that the server reported as final.
+/// A UTXO transaction that the server reported as confirmed.
 struct ConfirmedTransaction<'a> {
     transaction: &'a Txid,
-    /// The transactions whose outputs it spent. Also the transfer's other signed transactions,
-    /// because this one takes their place if a reorg undid them.
+    /// The transactions whose outputs it spent. Also includes the transfer's other signed
+    /// transactions, because this one replaces them if a reorg reverted them.
     spent: BTreeSet<&'a Txid>,
-    /// The wallet that has its outputs. `None` if none are ours.
+    /// The wallet that owns its outputs, or `None` if none are ours.
     wallet: Option<WalletId>,
-    /// Only a batch has more than one.
+    /// The effect on each account. Only a batch has more than one.
     accounts: BTreeMap<AccountId, AccountOutcome>,
 }
 
-/// What a final transaction did with the money of one account.
+/// The effect of a confirmed transaction on one account.
 #[derive(Clone, Copy, Default)]
 struct AccountOutcome {
+    /// The largest remainder that is written off instead of being tracked further.
     max_fee: Amount,
     paid: Amount,
-    /// What had counted as paid before a reorg undid it.
+    /// The amount that had counted as paid until a reorg reverted it.
     undone: Amount,
-    /// What a cancellation gave back to the account.
+    /// The amount that a cancellation refunded to the account.
     returned: Amount,
 }
 
 impl<'a> ConfirmedTransaction<'a> {
-    /// Returns `None` if the event reports no final transaction, or one that spends no UTXOs.
+    /// Returns `None` unless the event confirms a payment or a cancellation that spends UTXOs.
     fn from_event(
         transfer: &'a Transfer,
         event: &TransferEvent,
@@ -81,7 +86,7 @@ impl<'a> ConfirmedTransaction<'a> {
         reserved
             .insert(asset.network().native_asset(), utxos.values().try_fold(Amount::ZERO, add)?);
         let leaving = request.intent.leaves(paid, fee).ok()?;
-        // If the coins are worth more than what leaves, the rest returns to the wallet as change.
+        // Whatever the inputs hold beyond the payment and the fee returns to the wallet as change.
         let has_change =
             |(asset, sum): (&Asset, &Amount)| leaving.get(asset).is_none_or(|amount| sum > amount);
         let change_wallet = reserved.iter().any(has_change).then_some(wallet);
@@ -96,7 +101,7 @@ impl<'a> ConfirmedTransaction<'a> {
         let signed = attempts.complete.values().map(|attempt| &attempt.signed.transaction);
         let spent = utxos.keys().map(|outpoint| &outpoint.txid);
         let outcome = AccountOutcome {
-            // A token's amounts can't be compared with fees.
+            // Token amounts can't be compared with fees, which are in the native asset.
             max_fee: if asset.is_native() { max_fee } else { Amount::ZERO },
             paid,
             undone: if was_paid { amount } else { Amount::ZERO },
@@ -116,7 +121,7 @@ impl<'a> ConfirmedTransaction<'a> {
     }
 }
 
-/// Adds up the payments of a batch by account, because a false cancellation hides that all of them took effect.
+/// Sums a batch's payments by account, because a false cancellation would hide all of them at once.
 fn outcomes_of_batch(
     batch: &TransferRequest,
     is_canceled: bool,
@@ -135,8 +140,9 @@ fn outcomes_of_batch(
 }
 
 impl Cancellations {
-    /// Updates what accounts must spend after the server reported a transaction as final.
-    /// `transfer`, `wallets` and `attestations` are as before the event.
+    /// Updates what each account must spend, if `event` confirms a payment or a cancellation.
+    ///
+    /// `transfer`, `wallets` and `attestations` must be in their state before the event.
     pub(crate) fn note(
         &mut self,
         transfer: &Transfer,
@@ -147,7 +153,8 @@ impl Cancellations {
         let Some(mut new) = ConfirmedTransaction::from_event(transfer, event, wallets) else {
             return;
         };
-        // Attestations are recorded only where the policy requires some, and then a cancellation needs all of them.
+        // One attestation implies that there are enough: they are recorded only if the policy
+        // requires some, and a cancellation then needs all that it requires.
         if AttestedFact::unpaid(transfer).is_some_and(|fact| !attestations.authors(fact).is_empty())
         {
             for outcome in new.accounts.values_mut() {
@@ -168,9 +175,10 @@ impl Cancellations {
             });
             if let Some(outcome) = new.accounts.get(account) {
                 let left = amount.saturating_add(outcome.undone).checked_sub(outcome.paid);
-                // An amount up to the max fee isn't worth a payment of its own, so it needn't be paid again.
+                // A remainder up to the max fee isn't worth a separate payment, so stop tracking
+                // it.
                 let left = left.filter(|left| *left > outcome.max_fee);
-                // If two payments were canceled one after the other, at most one took effect. So the
+                // If two payments were canceled in a row, at most one of them took effect, so the
                 // larger amount covers both.
                 amount = left.unwrap_or_default().max(outcome.returned);
             }
@@ -181,7 +189,8 @@ impl Cancellations {
         });
     }
 
-    /// The transactions whose outputs the account's next payment from this wallet must spend.
+    /// Returns the transactions of which the account's next payment from `wallet` must spend an
+    /// output each.
     pub fn spent_next(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
         let returned_by = self.0.get(&account).into_iter().flatten();
         let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);
@@ -189,8 +198,8 @@ impl Cancellations {
     }
 }
 
-/// Returns the outputs that the account must spend first. A retired wallet has only what sweeps left behind, so
-/// accounts needn't pay from it.
+/// Returns the refunds that the account must spend first. Excludes retired wallets, which hold only
+/// what sweeps left behind.
 fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
         let active_wallet = state.active_wallet(wallet).ok();
@@ -202,7 +211,7 @@ fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     outputs.copied().filter(|returned| !is_retired(returned.wallet)).collect()
 }
 
-/// Refuses a payment from a wallet that has none of the outputs that the account must spend first.
+/// Refuses a payment if the outputs that the account must spend first are all in other wallets.
 pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let outputs = to_spend_first(state, intent.account);
     let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
@@ -214,8 +223,8 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
     ErrorCode::Cancellation.refuse(reason)
 }
 
-/// Refuses a payment's first attempt unless it spends the outputs of the cancellations whose money
-/// it pays.
+/// Refuses a payment's first attempt unless it spends an output of each transaction in
+/// [`Cancellations::spent_next`].
 pub(crate) fn check_utxos(
     state: &State,
     request: &TransferRequest,
@@ -235,14 +244,17 @@ pub(crate) fn check_utxos(
     ErrorCode::Cancellation.refuse(reason)
 }
 
-/// Refuses to book money away that came back from a cancellation. The account that gets it wouldn't have to spend the
-/// cancellation's outputs, so its payment would be valid even if the cancellation was a lie.
+/// Refuses a book transfer of funds that a cancellation refunded.
+///
+/// The receiving account would not have to spend the cancellation's outputs, so its payments would
+/// be valid even if the cancellation was falsely reported.
 pub(crate) fn check_book_transfer(
     state: &State,
     account: AccountId,
     amount: Amount,
 ) -> Result<(), Refusal> {
-    // Held money doesn't count, because its payment may have been signed with other outputs before the cancellation.
+    // Funds on hold don't count, because their payment may have been signed with other inputs
+    // before the cancellation.
     let available = state.active_account(account)?.available();
     let outputs = to_spend_first(state, account);
     let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);

@@ -1,4 +1,7 @@
 //! Identifiers of on-chain transactions and blocks.
+//!
+//! They are opaque strings in this crate, because their format depends on the network. The
+//! Lightning *gate* is the service that runs beside the institution's Lightning node.
 
 use serde::{Deserialize, Serialize, Serializer};
 use std::{fmt, sync::Arc};
@@ -10,7 +13,7 @@ use std::{fmt, sync::Arc};
 /// | Bitcoin | 64 lowercase hex digits, in the byte order that nodes display |
 /// | Cardano, Ethereum, Starknet, Tron | 64 lowercase hex digits, with leading zeros and without `0x` |
 /// | Solana | the transaction's first signature, in base58 |
-/// | Lightning | the SHA-256 of the unsigned order to the gate, in lowercase hex (not the payment hash) |
+/// | Lightning | the SHA-256 of the unsigned gate instruction, in lowercase hex (not the payment hash) |
 ///
 /// The format depends on the network, so conversions neither validate nor normalize it. A `Txid` is compared,
 /// formatted and serialized exactly like its string. Clones share one allocation, because every

@@ -1,5 +1,9 @@
-//! Clients' status: who may be paid out, and which limits of the policy apply. The reasons are records of the
-//! compliance server.
+//! The due diligence (KYC) status of each client, which determines whether they can withdraw and
+//! which of the policy's limits apply.
+//!
+//! An active client has a *class*, which is one of the policy's ordered levels. The log stores only
+//! the status: the evidence for it stays on the compliance server. `decision/clients.rs` checks who
+//! may set a status.
 
 use crate::{
     Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId, event::events,
@@ -11,33 +15,38 @@ use std::collections::{BTreeMap, BTreeSet};
 events! {
     ClientEvent:
 
-    /// A client has another status.
+    /// A client's status was set or changed.
     pub struct ClientStatusSet = "client.status-set" {
+        /// The client concerned.
         pub client: ClientId,
+        /// The new status.
         pub status: ClientStatus,
-        /// Commitment to the evidence, which only the compliance server has.
+        /// A hash commitment to the evidence, which only the compliance server stores.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub record: Option<Digest>,
+        /// Who set the status.
         pub author: ClientStatusAuthor,
     }
 }
 
-/// The most clients that one proposal is about. Each gets an event of its own, and all of them are in one entry.
+/// The maximum number of clients in one proposal. Each gets its own event, and all must fit in one
+/// log entry.
 pub const MAX_CLIENTS: usize = 1_000;
 
+/// The state of the institution's relationship with a client.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClientStatus {
-    /// Due diligence is done.
+    /// Due diligence is complete.
     Active {
         /// One of the policy's classes.
         class: Label,
-        /// From then on new transfers are refused.
+        /// The deadline for the next review. From then on, new transfers are refused.
         review_by: Timestamp,
     },
     /// The relationship has ended.
     Closed {
-        /// Personal data is kept for some years from then on.
+        /// When it ended. The retention period for personal data starts then.
         since: Timestamp,
     },
 }
@@ -46,25 +55,29 @@ pub enum ClientStatus {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClientStatusAuthor {
-    /// The quorum for compliance.
-    Officers { proposal: ProposalId },
-    /// One compliance officer, who can only make it stricter.
+    /// The compliance quorum.
+    Officers {
+    /// The proposal that the quorum approved.
+    proposal: ProposalId,
+    },
+    /// A single compliance officer, who can only make a status stricter.
     Officer(UserId),
     /// The compliance server, if the policy lets it assign the lowest class.
     Server(ServiceAccountSignature),
 }
 
-/// Every client with a status. All others have only applied.
+/// The aggregate of all clients' statuses. A client without a status is still an applicant.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Clients {
     known: BTreeMap<ClientId, ClientStatus>,
-    /// The active clients by the date of their next review, so that nobody has to search for them.
+    /// An index of active clients by review deadline, which avoids scanning `known`.
     reviews: BTreeMap<Timestamp, BTreeSet<ClientId>>,
-    /// The others by the date of their end.
+    /// An index of closed clients by closing time.
     closed: BTreeMap<Timestamp, BTreeSet<ClientId>>,
 }
 
 impl ClientStatus {
+    /// Returns the class of an active client, or `None` for a closed one.
     pub const fn class(&self) -> Option<&Label> {
         match self {
             Self::Active { class, .. } => Some(class),
@@ -72,6 +85,7 @@ impl ClientStatus {
         }
     }
 
+    /// Returns `"active"` or `"closed"`.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Active { .. } => "active",
@@ -81,21 +95,24 @@ impl ClientStatus {
 }
 
 impl Clients {
-    /// Returns `None` if the client has only applied.
+    /// Returns a client's status, or `None` if the client is still an applicant.
     pub fn status(&self, client: ClientId) -> Option<&ClientStatus> {
         self.known.get(&client)
     }
 
+    /// Returns a client's class, or `None` if the client is not active.
     pub fn class(&self, client: ClientId) -> Option<&Label> {
         self.status(client)?.class()
     }
 
-    /// How many active clients must be reviewed by then.
+    /// Returns the number of active clients whose review is due at or before `time`.
     pub fn reviews_by(&self, time: Timestamp) -> usize {
         self.reviews.range(..=time).map(|(_, clients)| clients.len()).sum()
     }
 
-    /// The clients who left until then, the first ones first. Continues after the client `last`, if any.
+    /// Returns the clients closed at or before `time`, with their closing times, oldest first.
+    ///
+    /// To paginate, pass the last item of the previous page as `last`.
     pub fn closed_by(
         &self,
         time: Timestamp,
@@ -109,7 +126,7 @@ impl Clients {
         clients.filter(move |(client, since)| Some((*since, *client)) > last)
     }
 
-    /// Returns the index of clients with such a status, and this status's date in it.
+    /// Returns the index that holds clients with this status, and the status's key in it.
     fn index_and_date(
         &mut self,
         status: &ClientStatus,
@@ -137,12 +154,12 @@ impl Clients {
 
 impl Aggregate for Clients {
     const KIND: &'static str = "clients";
-    /// Records a status. The caller has checked who set it.
+    /// Records a status. The caller must have checked that its author may set it.
     type Command = ClientStatusSet;
     type Event = ClientEvent;
 
     fn decide(&self, set: ClientStatusSet) -> Result<Vec<ClientEvent>, Refusal> {
-        // The compliance server repeats what it doesn't know to be in the log.
+        // Idempotent, because the compliance server resubmits a status until it sees it in the log.
         let is_known = self.status(set.client) == Some(&set.status);
         Ok(if is_known { Vec::new() } else { vec![set.into()] })
     }

@@ -1,8 +1,11 @@
-//! Payments, proposals and deposits that are over. Every reader of the log remembers them for a week, because jobs
-//! repeat their steps, and then forgets them. So its memory doesn't depend on the number of payments.
+//! Prunes closed transfers, proposals and deposits from the in-memory state.
 //!
-//! Nobody can use a forgotten id again, because a new one must be higher than all of them. That is no obstacle: an id
-//! begins with its date, like a UUID of version 7. Deposits have ids without a date, so the height of their block counts.
+//! Every reader of the log retains a closed item for a week, because background jobs retry their
+//! steps, and then prunes it. Memory use therefore doesn't grow with the number of past payments.
+//!
+//! A pruned ID can't be reused, because every new ID must be higher than all pruned ones. Honest
+//! callers are unaffected, since IDs start with a timestamp, like UUIDv7. Deposit IDs have no
+//! timestamp, so the block height serves as their high-water mark.
 
 use crate::{
     DepositId, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, usage::hour_of,
@@ -10,66 +13,71 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Closed items are remembered for at least this time, in seconds.
+/// The minimum time for which closed items are retained, in seconds.
 pub const REMEMBERED_S: u64 = 7 * 86_400;
-/// An id's date can be so many seconds ahead of its entry's: a day, because clients' calendars can be ahead of UTC.
-/// Once an id from the far future was forgotten, no usual one would be higher.
+/// How far an ID's timestamp may be ahead of its entry's, in seconds: one day, because a client's
+/// calendar can be ahead of UTC. Without a limit, pruning an ID from the far future would block all
+/// normal IDs.
 const MAX_AHEAD_S: u64 = 86_400;
-/// An entry, and each new deposit, forgets at most so many items, so that none takes long after a quiet week. On average
-/// it closes fewer.
+/// The maximum number of items pruned per entry, and per new deposit, so that no entry is slow
+/// after a quiet week. On average, an entry closes fewer than this.
 pub(crate) const FORGOTTEN_AT_ONCE: usize = 16;
 
+/// An item that is waiting to be pruned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ClosedItem {
     Transfer(TransferId),
     Proposal(ProposalId),
-    /// A finalized deposit, or a transaction of an internal transfer, which has such an id too.
+    /// A finalized deposit, or an internal transfer's transaction, which also has a deposit ID.
     Deposit {
         id: DepositId,
-        /// The network and height of its block. `None` if no block has the transaction.
+        /// The network and height of its block, or `None` if the transaction is in no block.
         block: Option<(Network, u64)>,
     },
-    /// A transaction that pays an address of ours, by the id that it has as a deposit.
+    /// One of our transactions that pays one of our own addresses, identified by its deposit ID.
     OwnPayment(DepositId),
-    /// A paid invoice, by its id.
+    /// A paid Lightning invoice, identified by its payment hash.
     PaymentRequest(String),
 }
 
-/// The items that readers will forget, and what they must know of forgotten ones.
+/// The queue of closed items to prune, and the high-water marks that prevent the reuse of pruned
+/// IDs.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClosedItems {
-    /// By the hour since 1970 after which they are forgotten.
+    /// The retained items, keyed by the hour since the Unix epoch after which they are pruned.
     remembered: BTreeMap<u64, Vec<ClosedItem>>,
-    /// Deposits and moves that were remembered for long enough, by the height of their block. They stay until a new
-    /// deposit is in a higher block. Otherwise one with an invented height would make all later ones too old.
+    /// Deposits and internal transfers whose retention has ended, keyed by block height. They stay
+    /// until a new deposit arrives in a higher block. Otherwise, pruning one with a forged height
+    /// would make all later deposits look too old.
     overdue: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
-    /// The highest forgotten id.
+    /// The highest pruned transfer ID.
     last_transfer: Option<TransferId>,
-    /// The highest forgotten id.
+    /// The highest pruned proposal ID.
     last_proposal: Option<ProposalId>,
-    /// The highest block of each network with a forgotten deposit.
+    /// For each network, the highest block with a pruned deposit.
     heights: BTreeMap<Network, u64>,
-    /// The number of forgotten transfers.
+    /// The number of pruned transfers.
     pub transfers: usize,
-    /// The number of forgotten proposals.
+    /// The number of pruned proposals.
     pub proposals: usize,
-    /// The number of forgotten deposits.
+    /// The number of pruned deposits.
     pub deposits: usize,
 }
 
 impl ClosedItems {
-    /// Adds an item that was closed now.
+    /// Schedules an item that closed at `now` for pruning after [`REMEMBERED_S`].
     pub(crate) fn add(&mut self, item: ClosedItem, now: Timestamp) {
         self.add_until(item, now.plus_seconds(REMEMBERED_S));
     }
 
-    /// Adds an item that must be remembered until then.
+    /// Schedules an item for pruning after `until`.
     pub(crate) fn add_until(&mut self, item: ClosedItem, until: Timestamp) {
         self.remembered.entry(hour_of(until)).or_default().push(item);
     }
 
-    /// Returns an item that was remembered for long enough. Of transfers and proposals, also notes what rules must know.
+    /// Removes and returns an item whose retention has ended. For a transfer or a proposal, also
+    /// updates the high-water mark and the count.
     pub(crate) fn take_due(&mut self, now: Timestamp) -> Option<ClosedItem> {
         let mut hour = self.remembered.first_entry().filter(|hour| *hour.key() < hour_of(now))?;
         let item = hour.get_mut().pop();
@@ -92,13 +100,14 @@ impl ClosedItems {
         item
     }
 
-    /// Keeps a deposit until a new one is in a higher block.
+    /// Retains a deposit that is due for pruning until a new one arrives in a higher block.
     pub(crate) fn keep(&mut self, id: DepositId, network: Network, height: u64) {
         let heights = self.overdue.entry(network).or_default();
         heights.entry(height).or_default().push(id);
     }
 
-    /// Returns a deposit that can be forgotten, because a new one is at this height. Notes the height of its block.
+    /// Removes and returns an overdue deposit below `height`, the height of a new deposit, and
+    /// updates the network's high-water mark.
     pub(crate) fn take_below(&mut self, network: Network, height: u64) -> Option<DepositId> {
         let lowest = self.overdue.get_mut(&network)?.first_entry();
         let mut lowest = lowest.filter(|lowest| *lowest.key() < height)?;
@@ -112,22 +121,24 @@ impl ClosedItems {
         id
     }
 
-    /// Returns `true` if a forgotten transfer may have this id.
+    /// Returns whether a pruned transfer may have had this ID.
     pub(crate) fn may_include(&self, transfer: TransferId) -> bool {
         self.last_transfer.is_some_and(|last| transfer <= last)
     }
 
-    /// Returns `true` if a forgotten deposit may be in this block.
+    /// Returns whether a pruned deposit may have been in the block at `height`.
     pub(crate) fn may_include_deposit(&self, network: Network, height: u64) -> bool {
         self.heights.get(&network).is_some_and(|highest| height <= *highest)
     }
 
-    /// Refuses the id of a new transfer if a forgotten one may have it, or if its date is in the future.
+    /// Refuses a new transfer's ID if a pruned transfer may have had it, or if it is dated too far
+    /// in the future.
     pub(crate) fn check_transfer(&self, id: TransferId, now: Timestamp) -> Result<(), Refusal> {
         check(self.may_include(id), id.date(), now)
     }
 
-    /// Refuses the id of a new proposal if a forgotten one may have it, or if its date is in the future.
+    /// Refuses a new proposal's ID if a pruned proposal may have had it, or if it is dated too far
+    /// in the future.
     pub(crate) fn check_proposal(&self, id: ProposalId, now: Timestamp) -> Result<(), Refusal> {
         check(self.last_proposal.is_some_and(|last| id <= last), id.date(), now)
     }

@@ -1,5 +1,12 @@
-//! Every request that changes the ledger. To decide a command, only the log, the time and the
-//! command itself are needed, so it contains all new ids, and what nodes and signers reported.
+//! [`Command`], the list of every request that can append to the event log.
+//!
+//! Each log entry stores its command, and signers and auditors decide it again with
+//! [`crate::decide`]. The result may depend only on the log, the timestamp and the command, so a
+//! command carries all new IDs and everything that nodes and signers reported.
+//!
+//! A *proposal* is a request that needs a quorum's approval, and an *attempt* is one of a
+//! transfer's candidate transactions. An *epoch* numbers either a key's current set of shares or a
+//! proof of reserves.
 
 use crate::{
     AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
@@ -28,147 +35,157 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
+/// A request to change the state, which [`crate::decide`] turns into events or refuses.
+///
+/// Several fields recur. `user` is the user who performs the action. In a command that opens a
+/// proposal, `proposal` is the new proposal's ID, `initiator` is the user who makes it and can't
+/// vote on it, and `expires_at` is the deadline for votes. Fields such as `confirmed` or `signed`
+/// hold the event to record.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
     // The log.
-    /// Starts the log with its governance configuration.
+    /// Creates the log's genesis entry, with the initial governance configuration.
     Initialize(Initialized),
-    /// Continues the log after its last entry, although signers have read later entries, which are
-    /// lost. A quorum has signed that.
+    /// Continues the log from its last entry, although signers have seen later entries that were
+    /// lost. Carries a quorum's signatures.
     RollBackLog(LogRolledBack),
 
     // Proposals.
-    /// Asks a quorum about `subject`. Transfers, keys and changes of key shares have commands of
-    /// their own.
+    /// Opens a proposal about `subject`. Transfers, new keys and changes of key shares have their
+    /// own commands.
     Propose { proposal: ProposalId, subject: Subject, initiator: UserId, expires_at: Timestamp },
     /// Records that a user approved or rejected a proposal.
     CastVote {
         proposal: ProposalId,
         vote: Vote,
         approver: UserId,
-        /// The approver's public key.
+        /// The public key of the approval key that signed.
         key: Bytes,
-        /// Proves that the approver signed the statement.
+        /// The signature over the approval message.
         evidence: VoteEvidence,
     },
     /// Records that a user approved several transfers and book transfers with one signature.
     BulkApprove {
-        /// In the statement's order.
+        /// The proposals, in the order of the approval message.
         proposals: Vec<ProposalId>,
         approver: UserId,
-        /// The approver's public key.
+        /// The public key of the approval key that signed.
         key: Bytes,
-        /// Proves that the approver signed the statement about all of them. The events don't repeat it.
+        /// The signature over the bulk approval message. The resulting events don't repeat it.
         evidence: VoteEvidence,
     },
     /// Withdraws a proposal, and the request that it is about.
     CancelProposal { proposal: ProposalId, user: UserId },
-    /// Closes a proposal whose time is over, or that too few users can still approve. Also closes
-    /// the request that it is about.
+    /// Closes a proposal that has expired or can no longer reach its quorum, and the request that
+    /// it is about.
     ExpireProposal { proposal: ProposalId },
 
     // The policy.
-    /// Puts an approved policy in force, after the time in which officers can veto it.
+    /// Activates an approved policy once its veto period has passed.
     EnactPolicy { proposal: ProposalId },
-    /// An officer stops an approved policy before it is in force.
+    /// A security officer vetoes an approved policy before it takes effect.
     VetoProposal { proposal: ProposalId, user: UserId },
-    /// An officer puts a stricter policy in force at once, without a quorum.
+    /// A security officer activates a stricter policy immediately, without a quorum.
     TightenPolicy { policy: Policy, user: UserId },
 
     // New keys.
-    /// Asks the governing quorum for a new key.
+    /// Opens a proposal to generate a new key in a key ceremony.
     RequestKey {
         proposal: ProposalId,
         plan: CeremonyPlan,
-        /// For a multisig key: the cosigners besides the plan's participants.
+        /// For a multisig key, the cosigners in addition to the plan's participants.
         cosigners: Vec<Cosigner>,
         initiator: UserId,
         expires_at: Timestamp,
     },
-    /// Records the message that a participant sent to all others in a round of a ceremony.
+    /// Records a participant's broadcast message for one round of a ceremony.
     PublishRound { key: KeyId, published: RoundPublished },
     /// Records the public key that a participant computed at the end of its ceremony.
     ConfirmKey { key: KeyId, confirmed: Confirmed },
-    /// Records that one cosigner of a multisig key can sign. The caller has verified the signature.
+    /// Records the proof of possession of one cosigner of a multisig key. The caller has verified
+    /// the signature.
     ProveCosigner { key: KeyId, proven: CosignerProven },
-    /// Records that a key can sign. The caller has verified the signatures.
+    /// Records a key's proof of possession, which shows that it can sign. The caller has verified
+    /// the signatures.
     ProveKey { key: KeyId, proven: Proven },
-    /// Ends a ceremony without a key.
+    /// Ends a ceremony that failed to produce a key.
     FailCeremony { key: KeyId, reason: String },
 
     // Changes of key shares.
-    /// Asks the governing quorum for new shares of a key, which other signers may hold.
+    /// Opens a proposal to refresh a key's shares, or to reshare it among different signers.
     RequestKeyChange {
         proposal: ProposalId,
         change: KeyChange,
         initiator: UserId,
         expires_at: Timestamp,
     },
-    /// Records that a participant has its new share.
+    /// Records that a participant has stored its new share.
     ConfirmEpoch { key: KeyId, confirmed: EpochConfirmed },
-    /// Starts an approved change of shares again, because an attempt failed.
+    /// Restarts an approved refresh or reshare after a failure.
     RetryKeyChange {
         key: KeyId,
-        /// The participants that help a joining signer to get its share this time.
+        /// The participants that help a joining signer to compute its share this time.
         helpers: Vec<SignerId>,
         reason: String,
     },
-    /// Ends a change of shares. The old shares stay in use.
+    /// Abandons a refresh or reshare. The old shares stay in use.
     FailKeyChange { key: KeyId, reason: String },
 
     // Backups and quarantines of keys.
-    /// Records that a signer split its share of the key among officers. The caller has checked, with
-    /// the key's public package, that it was the right share.
+    /// Records that a signer split its key share into backup shards for security officers. The
+    /// caller has verified against the key's public package that it was the right share.
     BackUpKey { key: KeyId, backed_up: BackedUp },
-    /// Records that officers restored a share for practice.
+    /// Records a recovery drill, in which security officers tested their backup shards.
     DrillKey { key: KeyId, drilled: RecoveryDrilled },
-    /// The server stops all use of a key, because a signer sent something invalid while the key
-    /// signed or its shares changed.
+    /// The server stops all use of a key, because a signer sent an invalid message during signing,
+    /// a refresh or a reshare.
     QuarantineKey { key: KeyId, quarantined: Quarantined },
-    /// An officer stops all use of a key at once.
+    /// A security officer stops all use of a key immediately.
     HaltKey { key: KeyId, halted: Halted },
 
     // Signers.
-    /// Records that the server reached a signer, and what the signer runs.
+    /// Records that the server reached a signer, and the build that the signer reports running.
     ReachSigner { signer: SignerId, report: signer::BuildReport },
     /// Records that the server could not reach a signer.
     LoseSigner { signer: SignerId, reason: String },
-    /// Records the responses that custodians brought from an offline signer.
+    /// Records the responses that custodians brought back from an air-gapped signer.
     RecordOfflineSession(signer::OfflineSessionCompleted),
-    /// An officer stops all work with a signer at once.
+    /// A security officer stops all use of a signer immediately.
     QuarantineSigner { signer: SignerId, quarantined: signer::Quarantined },
 
     // Accounts and wallets.
     /// Opens a client's account for one asset.
     OpenAccount { account: AccountId, client: ClientId, asset: Asset, user: UserId },
-    /// Records that a supervisor asked for the name of an account's client.
+    /// Records that a regulator or an auditor requested the name of an account's client.
     RequestName { account: AccountId, requested: NameRequested },
     /// Creates a wallet on one network.
     CreateWallet {
         wallet: WalletId,
         network: Network,
-        /// Refused if the key already signs for another wallet.
+        /// The wallet's key. Refused if it already belongs to another wallet.
         key: KeyId,
         tier: Tier,
         user: UserId,
     },
     /// Adds the wallet's next address, which the caller has derived from the wallet's key.
     DeriveAddress { wallet: WalletId, derived: AddressDerived },
-    /// Retires the key of a rotated wallet in which nothing is worth a sweep any more.
+    /// Retires the key of a rotated wallet that has nothing left worth sweeping.
     RetireKey { wallet: WalletId },
-    /// Gives a wallet, a signer, a client or an account a label, without a quorum.
+    /// Sets the label (display name) of a wallet, a signer, a client or an account, without a
+    /// quorum.
     ChangeLabel { labeled: LabelTarget, label: Label, user: UserId },
 
     // Transfers, until they are approved.
-    /// Asks for a payment. The policy decides who must approve it.
+    /// Requests a withdrawal or a contract call. The policy determines who must approve it.
     RequestTransfer {
         intent: Intent,
         proposal: ProposalId,
         initiator: UserId,
         expires_at: Timestamp,
     },
-    /// The server asks a quorum to refill a wallet of ours that runs low.
+    /// The server opens a proposal to refill one of our wallets that is running low.
     RequestRefill {
         intent: Intent,
         /// The wallet that receives the refill.
@@ -176,23 +193,25 @@ pub enum Command {
         proposal: ProposalId,
         expires_at: Timestamp,
     },
-    /// Moves funds within a wallet, or to its successor. The cost counts on the day of this
-    /// decision.
+    /// Moves funds within a wallet, or to its successor or a colder wallet, without an approval.
+    /// Its cost counts against the fee budget of the day of this entry.
     RequestInternalTransfer(transfer::InternalRequested),
-    /// Asks users to approve a transfer that compliance has cleared.
+    /// Opens the proposal for a transfer that has passed compliance screening.
     ClearTransfer { transfer: TransferId },
-    /// Refuses a transfer that no signer knows yet, because compliance refuses it, or because the
-    /// policy in force does.
+    /// Refuses a transfer that no signer has seen yet, because screening or the current policy
+    /// rejects it.
     RefuseTransfer { transfer: TransferId },
-    /// Ends a transfer that compliance hasn't cleared in time.
+    /// Ends a transfer that didn't pass screening in time.
     ExpireTransfer { transfer: TransferId },
-    /// Withdraws a transfer that compliance hasn't cleared, or that is approved and has no transaction yet.
+    /// Withdraws a transfer that is pending screening, or that is approved but has no transaction
+    /// yet.
     CancelTransfer { transfer: TransferId, user: UserId },
-    /// An officer stops a transfer that no signer knows yet.
+    /// A security officer stops a transfer that no signer has seen yet.
     StopTransfer { transfer: TransferId, stopped: transfer::Stopped },
 
     // Transactions of a transfer.
-    /// Reserves funds, and records a transaction that the server may then show to signers.
+    /// Reserves the wallet's funds and records an unsigned transaction, which the server may then
+    /// send to signers.
     AuthorizeAttempt { transfer: TransferId, attempt: AttemptAuthorized, spends: Spends },
     /// Like [`Self::AuthorizeAttempt`], for the first attempt of a new batch, which pays several approved transfers.
     AuthorizeBatch {
@@ -201,40 +220,41 @@ pub enum Command {
         attempt: AttemptAuthorized,
         utxos: Vec<OutPoint>,
     },
-    /// Records a cancellation or a CPFP child, which the server may then show to signers.
+    /// Records an unsigned cancellation or CPFP child, which the server may then send to signers.
     AuthorizeReturn { transfer: TransferId, returned: transfer::ReturnAuthorized },
     /// Records that a signer refused to sign a transaction.
     RecordRefusal { transfer: TransferId, refused: AttemptRefused },
     /// Records a cosigner's partial signature, which the caller has verified.
     RecordPartial { transfer: TransferId, partial: transfer::PartiallySigned },
-    /// Records the complete signed transaction.
+    /// Records the fully signed transaction.
     RecordSigned { transfer: TransferId, signed: AttemptSigned },
-    /// Records a transaction that the network has, but the log lacks or has with other signatures.
-    /// The caller has verified it.
+    /// Records a transaction found on the network that the log lacks, or has with different
+    /// signatures. The caller has verified it.
     RecordFound { transfer: TransferId, attempt: transfer::AttemptFound },
     /// Records that a node accepted the transaction.
     RecordBroadcast { transfer: TransferId, attempt: u32 },
 
     // The outcome of a transfer.
-    /// Records that the payment is final.
+    /// Records that the payment has the confirmations that the policy requires.
     ConfirmTransfer {
         transfer: TransferId,
         confirmed: transfer::Confirmed,
-        /// The UTXOs that came back to the wallet.
+        /// The change outputs that returned to the wallet.
         change: Vec<Utxo>,
     },
     /// Records that a reorg removed the block of a confirmed payment.
     RevertTransfer { transfer: TransferId },
-    /// Records that no reorg is expected to undo a confirmed payment any more.
+    /// Records that a confirmed payment is deep enough that no reorg is expected to revert it.
     FinalizeTransfer { transfer: TransferId },
-    /// Ends a transfer without a payment, while no complete signature can exist.
+    /// Ends a transfer without a payment. Allowed only while no complete signature can exist.
     FailTransfer {
         transfer: TransferId,
         reason: String,
-        /// From every signer that was chosen for an attempt, because each of them could have signed.
+        /// Signed promises never to sign the payment. Required from every signer that was selected
+        /// for an attempt, because any of them could have signed.
         abstentions: Vec<transfer::Abstention>,
     },
-    /// Ends a transfer whose transaction failed on its chain, and still cost a fee.
+    /// Ends a transfer whose transaction failed on chain but still cost a fee.
     FailTransferOnChain {
         transfer: TransferId,
         attempt: u32,
@@ -242,91 +262,93 @@ pub enum Command {
         fee: Amount,
         reason: String,
     },
-    /// Ends a transfer whose transactions have all expired. The caller has checked that none of them
-    /// is on the chain.
+    /// Ends a transfer whose transactions have all expired. The caller has checked that none of
+    /// them is on chain.
     ExpireAttempts { transfer: TransferId, expired: transfer::AttemptsExpired },
-    /// Ends a transfer whose cancellation is final.
+    /// Ends a transfer whose cancellation is confirmed.
     ConfirmCancellation {
         transfer: TransferId,
         canceled_on_chain: transfer::CanceledOnChain,
-        /// The UTXOs that came back to the wallet.
+        /// The outputs that returned to the wallet.
         change: Vec<Utxo>,
     },
 
     // Deposits.
-    /// Records a deposit that is in a block.
+    /// Records a deposit that the server found in a block.
     SeeDeposit {
-        /// Computed from the deposit's place on its chain, by [`DepositId::derive`].
+        /// The ID that [`DepositId::derive`] computes from the deposit's on-chain location, such as
+        /// `txid:vout`.
         deposit: DepositId,
         seen: DepositSeen,
     },
     /// Credits a deposit, if it has enough confirmations.
     CreditDeposit {
         deposit: DepositId,
-        /// The number of blocks from the deposit's block to the newest one, including both.
+        /// The number of blocks from the deposit's block to the chain tip, inclusive.
         confirmations: u32,
     },
     /// Records that a reorg removed a deposit's block.
     RevertDeposit { deposit: DepositId },
 
     // Freezes, prices and compliance.
-    /// An officer stops payments at once.
+    /// A security officer freezes payments immediately.
     Freeze(freeze::Set),
-    /// Records a price from the policy's source.
+    /// Records a price from the policy's price source.
     QuotePrice(price::Quoted),
-    /// Records the compliance server's response about a transfer, a deposit or an address.
+    /// Records the compliance server's screening result for a transfer, a deposit or an address.
     RecordScreening(screening::ScreeningResult),
-    /// Records what the compliance server read of a sanctions list.
+    /// Records that the compliance server imported a sanctions list.
     ReadList(lists::ListRead),
-    /// Gives a client another status without a quorum.
+    /// Changes a client's status without a quorum.
     SetClientStatus(clients::ClientStatusSet),
-    /// Records what the compliance server did with personal data.
+    /// Records the compliance server's action on personal data, such as an erasure.
     RecordSubject(subjects::Command),
 
     // Reconciliation.
     /// Records that two sources, such as the log and a chain, disagree.
     FindDiscrepancy(DiscrepancyFound),
-    /// Records what a user found out about a discrepancy.
+    /// Records a user's explanation of a discrepancy.
     ResolveDiscrepancy(DiscrepancyResolved),
-    /// Records that an observer's own nodes show the same as the log.
+    /// Records an observer's attestation that its own chain nodes agree with the log.
     Observe(Attestation),
 
     // Proofs of reserves.
-    /// Opens a proof of reserves, because the policy's schedule says so.
+    /// Opens a proof of reserves that is due under the policy's schedule.
     OpenReserves,
-    /// Fixes what each client is owed in the open epoch.
+    /// Commits to the liabilities of the open epoch: what each client is owed.
     CommitReserves(reserves::Committed),
-    /// Records what wallets hold on their chain.
+    /// Records what wallets hold on chain.
     CountReserves(reserves::Counted),
     /// Records that a wallet's key signed for the epoch. The caller has verified the signatures.
     ProveReserves(reserves::Proven),
     /// Closes the epoch, so that its totals can be published.
     SealReserves {
         epoch: u32,
-        /// How many wallets are left out because their keys have not signed.
+        /// The number of wallets that are excluded because their keys have not signed.
         unproven: usize,
-        /// SHA-256 of the commitments that are published instead of totals. `None` to publish totals.
+        /// The SHA-256 of the commitments that are published instead of totals, or `None` to
+        /// publish totals.
         hidden: Option<Digest>,
         user: UserId,
     },
     /// Ends the epoch without a result.
     AbortReserves(reserves::Aborted),
-    /// Records what a user says about a sealed epoch.
+    /// Records a user's remark on a sealed epoch.
     RemarkReserves(reserves::Remarked),
 }
 
-/// The funds of a wallet that are reserved for a transfer, so that no other transfer uses them.
+/// The wallet funds that are reserved for a transfer, so that no other transfer uses them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Spends {
-    /// UTXOs, on networks that have them.
+    /// These UTXOs, on UTXO networks.
     Utxos(Vec<OutPoint>),
     /// Part of the balance, and this account nonce (Ethereum family and Starknet).
     AccountNonce(u64),
-    /// Part of the balance, on networks with neither.
+    /// Part of the balance, on networks with neither UTXOs nor account nonces.
     Balance {
-        /// Whether [`AddressPath::OMNIBUS`](crate::AddressPath::OMNIBUS) pays the network's fee, instead of
-        /// the address that pays the amount.
+        /// Whether the omnibus address ([`AddressPath::OMNIBUS`](crate::AddressPath::OMNIBUS)) pays
+        /// the network fee, instead of the address that pays the amount.
         own_pays_fee: bool,
     },
 }

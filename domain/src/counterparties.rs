@@ -1,6 +1,9 @@
-//! Counterparty VASPs with which this one exchanges messages. The *travel rule* requires that before
-//! a payment both institutions know who pays and who is paid. Compliance officers admit each
-//! institution.
+//! The registry of counterparty VASPs (virtual asset service providers) with which we exchange
+//! Travel Rule messages.
+//!
+//! The Travel Rule requires both institutions to know a payment's originator and beneficiary before
+//! it is made. Compliance officers admit each counterparty through a proposal, and must review it
+//! periodically. The compliance server looks counterparties up by TLS key or by host.
 
 use crate::{
     Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, event::events,
@@ -12,56 +15,61 @@ use std::collections::BTreeMap;
 events! {
     CounterpartyEvent:
 
-    /// Compliance officers admitted an institution, or reviewed it.
+    /// Compliance officers admitted a counterparty, or reviewed it.
     pub struct Admitted = "counterparty.admitted" {
+        /// The counterparty's details, which replace any earlier ones with the same LEI.
         pub counterparty: Counterparty,
+        /// The proposal that the officers approved.
         pub proposal: ProposalId,
     }
 }
 
-/// An institution that holds other people's assets.
+/// Another institution that holds assets for its clients, and with which we exchange Travel Rule
+/// messages.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Counterparty {
     /// Its Legal Entity Identifier (ISO 17442).
     pub lei: Label,
-    /// As in its commercial register.
+    /// Its legal name, as in the commercial register.
     pub name: Label,
-    /// Where it is registered: two capital letters (ISO 3166-1).
+    /// Its country of registration, as two capital letters (ISO 3166-1).
     pub country: Label,
-    /// Where it takes messages: a host, and a port if that isn't 443.
+    /// The host that receives its messages, with a port unless that is 443.
     pub host: Label,
-    /// SHA-256 of the public key in its TLS certificate (`SubjectPublicKeyInfo`), because the protocol names no
-    /// certificate authority.
+    /// The SHA-256 of its TLS certificate's `SubjectPublicKeyInfo`. We pin the key because the
+    /// protocol specifies no certificate authority.
     pub tls_key: Digest,
+    /// The version of IVMS 101 that it accepts.
     pub form: Ivms101Version,
-    /// From then on no messages are exchanged.
+    /// The deadline for the next review. From then on, no messages are exchanged.
     pub review_by: Timestamp,
 }
 
 named_enum! {
-    /// The version of IVMS 101 that an institution reads. The data about payer and payee has this
-    /// format.
+    /// A version of IVMS 101, the data format for originators and beneficiaries.
     pub enum Ivms101Version {
+        /// The original version, from 2020.
         Of2020 = "2020",
+        /// The 2023 revision.
         Of2023 = "2023",
     }
 }
 
-/// Every institution that was ever admitted.
+/// The aggregate of all counterparties that were ever admitted.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Counterparties {
-    /// By LEI.
+    /// The counterparties by LEI.
     known: BTreeMap<Label, Counterparty>,
-    /// The LEI of the institution that has each TLS key.
+    /// The LEI for each TLS key.
     by_key: BTreeMap<Digest, Label>,
-    /// The LEI of the institution at each host.
+    /// The LEI for each host.
     by_host: BTreeMap<Label, Label>,
 }
 
-/// Whether the check digits of an LEI are right (ISO 7064, MOD 97-10).
+/// Returns whether `text` is a 20-character LEI with valid check digits (ISO 7064, MOD 97-10).
 pub fn is_lei(text: &str) -> bool {
-    // Letters stand for the numbers 10 to 35, so they take two places.
+    // Letters stand for 10 to 35, so each takes two decimal digits.
     let value_of = |c: char| c.to_digit(36).filter(|_| !c.is_ascii_lowercase());
     let remainder = text.chars().try_fold(0_u32, |remainder, c| {
         let value = value_of(c)?;
@@ -71,7 +79,8 @@ pub fn is_lei(text: &str) -> bool {
     text.len() == 20 && remainder == Some(1)
 }
 
-/// Whether it has the form of a country's code, such as `AT`.
+/// Returns whether `text` has the form of a country code, such as `AT`. Doesn't check that the
+/// country exists.
 pub fn is_country(text: &str) -> bool {
     text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_uppercase())
 }
@@ -99,7 +108,7 @@ impl Counterparty {
 }
 
 impl Counterparties {
-    /// Refuses malformed data, and what belongs to another counterparty VASP.
+    /// Refuses malformed data, and a TLS key or host that belongs to another counterparty.
     pub(crate) fn check(&self, new: &Counterparty) -> Result<(), Refusal> {
         new.check()?;
         let owners = [self.by_key.get(&new.tls_key), self.by_host.get(&new.host)];
@@ -110,16 +119,17 @@ impl Counterparties {
         Ok(())
     }
 
+    /// Returns the counterparty with this LEI, even if its review is overdue.
     pub fn get(&self, lei: &Label) -> Option<&Counterparty> {
         self.known.get(lei)
     }
 
-    /// The institution with this TLS key, if its review isn't overdue.
+    /// Returns the counterparty with this TLS key, unless its review is overdue.
     pub fn by_tls_key(&self, tls_key: &Digest, now: Timestamp) -> Option<&Counterparty> {
         self.get(self.by_key.get(tls_key)?).filter(|counterparty| now < counterparty.review_by)
     }
 
-    /// The institution that takes messages at this host, if its review isn't overdue.
+    /// Returns the counterparty at this host, unless its review is overdue.
     pub fn at_host(&self, host: &Label, now: Timestamp) -> Option<&Counterparty> {
         self.get(self.by_host.get(host)?).filter(|counterparty| now < counterparty.review_by)
     }
@@ -127,7 +137,7 @@ impl Counterparties {
 
 impl Aggregate for Counterparties {
     const KIND: &'static str = "counterparties";
-    /// Records an institution. Compliance officers approved.
+    /// Records a counterparty that compliance officers have approved.
     type Command = Admitted;
     type Event = CounterpartyEvent;
 
@@ -157,7 +167,8 @@ impl Aggregate for Counterparties {
 mod tests {
     use super::is_lei;
 
-    /// The right ones are the Bundesbank's, and one of TRP's examples.
+    /// The valid LEIs are the Bundesbank's and one from the examples of the Travel Rule Protocol
+    /// (TRP).
     #[test]
     fn an_lei_has_right_check_digits() {
         for right in ["529900SEOICVR2VM6Y05", "506700T7Z685VUOZL877"] {

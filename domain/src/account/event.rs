@@ -1,5 +1,8 @@
-//! The events of an account: what we owe a client in one asset. Only journal entries change its
-//! balance. Until a transfer is paid or comes to nothing, a hold reserves what it may take.
+//! The events of an account, and the double-entry journal entries that they carry.
+//!
+//! An account is what the institution owes one client in one asset. Only journal entries change its
+//! balance. A *hold* reserves the most that a transfer can cost until the transfer is paid or ends
+//! unpaid. A *book transfer* moves funds between accounts without an on-chain transaction.
 
 use crate::{
     AccountId, Address, Amount, Asset, ClientId, DepositId, ProposalId, TransferId, UserId,
@@ -10,113 +13,148 @@ use serde::{Deserialize, Serialize};
 events! {
     AccountEvent:
 
+    /// The account was opened with a zero balance.
     pub struct Opened = "account.opened" {
+        /// The client that owns the account.
         pub client: ClientId,
+        /// The account's only asset.
         pub asset: Asset,
     }
 
-    /// The account has money that its client doesn't get, and can pay only one address.
+    /// The account contains a deposit that compliance is holding from its client, and can pay only
+    /// one address.
     pub struct Restricted = "account.restricted" {
+        /// The only permitted destination, such as the deposit's sender or an authority.
         pub only_to: Address,
     }
 
-    /// Money moved between accounts of the ledger, without a hold.
+    /// Journal entries were posted without a hold.
     pub struct Posted = "account.posted" {
+        /// Why the funds moved.
         pub cause: Cause,
+        /// The account's asset, in which the entries are denominated.
         pub asset: Asset,
+        /// The entries to apply.
         pub entries: Vec<JournalEntry>,
     }
 
-    /// Part of the balance is reserved for a transfer.
+    /// Part of the balance was reserved for a transfer.
     pub struct HoldPlaced = "account.hold-placed" {
+        /// The transfer that the hold is for.
         pub transfer: TransferId,
-        /// Amount and max fee together. A transfer of a token has a separate hold for the max fee.
+        /// The transfer's amount plus its max fee. A token transfer has a separate hold for the max
+        /// fee, on its fee account.
         pub amount: Amount,
     }
 
-    /// More is reserved, because the transfer's max fee was raised.
+    /// A hold was increased, because the transfer's max fee was raised.
     pub struct HoldRaised = "account.hold-raised" {
+        /// The transfer that the hold is for.
         pub transfer: TransferId,
-        /// The new total: amount and raised max fee together.
+        /// The hold's new total, including the raised max fee.
         pub amount: Amount,
     }
 
-    /// The transfer is final. What it took has moved, and the rest is available again.
+    /// The transfer confirmed. Its actual cost was debited, and the rest of the hold was released.
     pub struct HoldPosted = "account.hold-posted" {
+        /// The transfer that the hold was for.
         pub transfer: TransferId,
+        /// The account's asset, in which the entries are denominated.
         pub asset: Asset,
-        /// Payment and fee. The client never pays more than the hold.
+        /// The entries for the payment and the fee. The client never pays more than the hold.
         pub entries: Vec<JournalEntry>,
     }
 
-    /// The transfer ended without a payment, so the whole hold is available again.
+    /// The transfer ended without a payment, so its whole hold was released.
     pub struct HoldVoided = "account.hold-voided" {
+        /// The transfer that the hold was for.
         pub transfer: TransferId,
     }
 
-    /// A supervisor asked for the client's name. The institution responds outside the log.
+    /// A supervisor requested the client's name. The institution responds outside the log.
     pub struct NameRequested = "account.name-requested" {
+        /// The user who made the request.
         pub user: UserId,
-        /// For example a case number. No personal data, because the log is never erased.
+        /// The justification, such as a case number. Must not contain personal data, because the
+        /// log is never erased.
         pub reason: String,
     }
 }
 
-/// The reason why money moved without a hold.
+/// Why funds moved without a hold.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Cause {
-    /// The deposit was credited, or a reorg took it back.
+    /// The deposit was credited, or a reorg reverted it.
     Deposit(DepositId),
-    /// A reorg undid the transfer's payment.
+    /// A reorg reverted the transfer's payment.
     Transfer(TransferId),
     /// A quorum approved a book transfer between accounts.
-    BookTransfer { proposal: ProposalId, reference: Label },
+    BookTransfer {
+    /// The proposal that approved it.
+    proposal: ProposalId,
+    /// Its external ID in the institution's accounting system.
+    reference: Label,
+    },
 }
 
-/// A debit and a credit of the same amount, so that debits equal credits after every event. What our
-/// wallets have (`custody`) grows by debits, and what we owe (`client`) grows by credits.
+/// A debit and a credit of the same amount, so the ledger balances after every event.
+///
+/// Debits increase what our wallets hold ([`LedgerAccount::Custody`]), and credits increase what we
+/// owe ([`LedgerAccount::Client`]).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JournalEntry {
+    /// The account that is debited.
     pub debit: LedgerAccount,
+    /// The account that is credited.
     pub credit: LedgerAccount,
-    /// In base units of the account's asset.
+    /// The amount, in base units of the account's asset.
     pub amount: Amount,
+    /// What the entry is for.
     pub purpose: Purpose,
 }
 
-/// An account in the double-entry bookkeeping, whose words are in brackets. There an asset is
-/// everything that we have or that somebody owes us.
+/// An account in the double-entry ledger.
+///
+/// Each variant gives its accounting type in parentheses. There, *asset* has its accounting
+/// meaning: something that we own or are owed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LedgerAccount {
     /// What we owe a client (a liability).
     Client(AccountId),
-    /// What a wallet has on its chain (an asset).
+    /// What a wallet holds on chain (an asset).
     Custody(WalletId),
-    /// What a client owes us after a reorg took back a deposit that was already spent (an
+    /// What a client owes us after a reorg reverted a deposit that they had already spent (an
     /// asset).
     Overdraft(AccountId),
-    /// Network fees of a wallet that the institution bears, because no client approved them (an
+    /// A wallet's network fees that the institution bears, because no client approved them (an
     /// expense).
     Fees(WalletId),
-    /// The other side of each account's part in a book transfer. It is zero again after the book transfer's entry.
+    /// The contra account for each leg of a book transfer. It nets to zero within the book
+    /// transfer's log entry.
     Clearing,
 }
 
+/// What a [`JournalEntry`] is for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
+    /// A confirmed deposit was credited.
     Deposit,
-    /// A reorg undid a final deposit or payment.
+    /// A reorg reverted a confirmed deposit or payment.
     Reversal,
-    /// A deposit or a book transfer first covered the client's overdraft.
+    /// Part of a deposit or a book transfer repaid the client's overdraft.
     OverdraftCovered,
+    /// The amount that a transfer delivered to its destination.
     Payment,
+    /// The fee that the network charged for a transfer.
     NetworkFee,
-    /// Funds moved to another wallet of ours: a successor, a colder one, or one that is refilled.
+    /// Funds moved to another of our wallets: a successor in a key rotation, a colder wallet, or a
+    /// wallet being refilled.
     InternalTransfer,
-    /// A trade, a fee, interest or a payment between clients.
+    /// An off-chain movement between accounts, such as a trade, a fee, interest or a payment
+    /// between clients.
     BookTransfer,
 }

@@ -1,7 +1,11 @@
-//! An account: what we owe one client in one asset. Each transfer first reserves its amount and max
-//! fee with a hold, so that no money is promised twice. What no hold reserves is available, and
-//! never becomes negative: if a reorg takes back more, the client owes us the rest, as a
-//! overdraft.
+//! The account aggregate: what the institution owes one client in one asset.
+//!
+//! Each transfer first reserves its amount and max fee with a *hold*, so that no funds are
+//! committed twice. The *available* balance is the total minus all holds, and is never negative: if
+//! a reorg reverts more than is available, the client owes the rest as an *overdraft*.
+//!
+//! The functions in `decision/` send [`Command`]s to accounts as part of deposits, transfers and
+//! book transfers (off-chain movements between accounts).
 
 mod event;
 
@@ -17,31 +21,37 @@ use std::{collections::BTreeMap, ops::Deref};
 #[cfg(test)]
 mod tests;
 
-/// `None` until the account is opened.
+/// The state of one account's stream: empty until the account is opened, then an [`ActiveAccount`].
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Account(Option<ActiveAccount>);
 
-/// An open account. Also has the fields of its [`Restrictions`].
+/// An open account. Dereferences to its [`Restrictions`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveAccount {
+    /// The client that owns the account.
     pub client: ClientId,
+    /// The account's only asset.
     pub asset: Asset,
-    /// What we owe the client, including holds: credits less debits.
+    /// What we owe the client, including funds on hold: credits minus debits.
     pub total: Amount,
-    /// `None` if there are none, because a million accounts would take a third more memory.
+    /// `None` when there are no restrictions. Storing them inline would take a third more memory
+    /// with a million accounts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restrictions: Option<Box<Restrictions>>,
 }
 
-/// Everything that keeps a client from spending the whole total. Most accounts have none of it.
+/// Everything that prevents a client from spending the account's total. Most accounts have no
+/// restrictions.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Restrictions {
-    /// Owed to us, because a reorg took back money that the client had already spent.
+    /// What the client owes us, because a reorg reverted funds that they had already spent. Blocks
+    /// all spending until it is repaid.
     pub overdraft: Amount,
+    /// The amount reserved for each transfer.
     pub holds: BTreeMap<TransferId, Amount>,
-    /// The sum of the holds. Stored, because an account can have thousands.
+    /// The sum of `holds`. Cached, because an account can have thousands.
     locked: Amount,
-    /// The only address that the money can go to, if it is held from the client.
+    /// The only permitted destination, if compliance is holding the funds from the client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_to: Option<Address>,
 }
@@ -61,76 +71,87 @@ impl Deref for ActiveAccount {
     }
 }
 
-/// Requests to change an account. Some contain the account's own id, because journal entries do.
+/// A request to change an account.
+///
+/// Some variants carry the account's own ID, because the aggregate doesn't store it and journal
+/// entries need it. Amounts are in base units of the account's asset.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Opens the account with a zero balance.
     Open {
         client: ClientId,
         asset: Asset,
     },
-    /// Lets the account pay only this address.
+    /// Restricts the account to paying a single address.
     Restrict(Restricted),
-    /// Credit a final deposit.
+    /// Credits a confirmed deposit. Repays any overdraft first.
     Credit {
         account: AccountId,
         deposit: DepositId,
         wallet: WalletId,
         amount: Amount,
     },
-    /// Takes back a deposit that a reorg removed.
+    /// Reverses a deposit that a reorg removed. Whatever is no longer available becomes an
+    /// overdraft.
     Reverse {
         account: AccountId,
         deposit: DepositId,
         wallet: WalletId,
         amount: Amount,
     },
-    /// Takes the account's part of a book transfer.
+    /// Debits the account's leg of a book transfer.
     BookFrom {
         account: AccountId,
         cause: Cause,
         amount: Amount,
     },
-    /// Gives the account its part of a book transfer.
+    /// Credits the account's leg of a book transfer. Repays any overdraft first.
     BookTo {
         account: AccountId,
         cause: Cause,
         amount: Amount,
     },
-    /// Reserves amount and max fee for a transfer.
+    /// Reserves a transfer's amount and max fee.
     PlaceHold {
         transfer: TransferId,
         asset: Asset,
         amount: Amount,
     },
-    /// Reserves more, because the transfer's max fee was raised.
+    /// Increases a hold, because the transfer's max fee was raised.
     RaiseHold {
         transfer: TransferId,
-        /// The new total.
+        /// The hold's new total.
         amount: Amount,
     },
-    /// Books a final transfer.
+    /// Debits a confirmed transfer, and releases the rest of its hold.
     PostHold(Charge),
-    /// Reserves again what a payment had taken, because a reorg undid it.
+    /// Reverses a payment that a reorg reverted, and puts the refunded amount back on hold.
     Restore(Charge),
     /// Releases the hold of a transfer that ended without a payment.
     VoidHold {
         transfer: TransferId,
     },
-    /// Records that a supervisor asked for the client's name.
+    /// Records that a supervisor requested the client's name.
     RequestName(NameRequested),
 }
 
-/// What a final transaction takes from one account, and from the institution.
+/// What a confirmed transaction costs one account and the institution, in the account's asset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Charge {
+    /// The account that is charged.
     pub account: AccountId,
+    /// The transfer whose hold covers the charge.
     pub transfer: TransferId,
+    /// The wallet that the funds left.
     pub wallet: WalletId,
-    /// What reached the destination. Zero if the transaction failed and still cost a fee.
+    /// The amount that reached the destination. Zero if the transaction failed but still cost a
+    /// fee.
     pub paid: Amount,
-    /// The part of the network's fee that the hold pays.
+    /// The part of the network fee that the hold covers.
     pub fee: Amount,
-    /// What is above the approved max fee or above the hold, which the institution bears.
+    /// The part of the network fee above the approved max fee or the hold, which the institution
+    /// bears.
     pub institution_share: Amount,
 }
 
@@ -141,16 +162,19 @@ fn overflow() -> Refusal {
     )
 }
 
-/// What several accounts have together.
+/// Running sums over the accounts in one asset, which reconciliation checks.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AccountTotals {
+    /// The sum of the accounts' totals, including funds on hold.
     pub total: Amount,
+    /// The sum of their holds.
     pub locked: Amount,
+    /// The sum of their overdrafts.
     pub overdraft: Amount,
 }
 
 impl AccountTotals {
-    /// Nothing, if the account isn't open.
+    /// Returns one account's contribution, which is zero if it isn't open.
     pub(crate) fn from_account(account: &Account) -> Self {
         account.0.as_ref().map_or_else(Self::default, |active_account| Self {
             total: active_account.total,
@@ -159,7 +183,8 @@ impl AccountTotals {
         })
     }
 
-    /// Replaces what one account had. Sums above 2^128 wrap, and are right again once they are lower.
+    /// Replaces one account's contribution. The arithmetic wraps, so a sum that exceeds 2^128 is
+    /// correct again once it falls below.
     pub(crate) fn replace(&mut self, before: Self, after: Self) {
         let change = |sum: &mut Amount, before: Amount, after: Amount| {
             *sum =
@@ -172,9 +197,10 @@ impl AccountTotals {
 }
 
 impl Account {
+    /// The state of an account that has not been opened.
     pub(crate) const UNKNOWN: Self = Self(None);
 
-    /// Refuses if there is no such account.
+    /// Returns the open account, or [`ErrorCode::AccountState`] if it has not been opened.
     pub fn active(&self) -> Result<&ActiveAccount, Refusal> {
         self.0
             .as_ref()
@@ -183,17 +209,18 @@ impl Account {
 }
 
 impl ActiveAccount {
-    /// The sum of all holds.
+    /// Returns the sum of all holds.
     pub fn locked(&self) -> Amount {
         self.locked
     }
 
-    /// The balance that is not reserved.
+    /// Returns the total minus all holds.
     pub fn available(&self) -> Amount {
         self.total.saturating_sub(self.locked)
     }
 
-    /// Credits a deposit or a book transfer, which covers the client's overdraft first.
+    /// Returns the entries that credit a deposit or a book transfer, repaying the client's
+    /// overdraft first.
     fn credit(
         &self,
         account: AccountId,
@@ -216,8 +243,8 @@ impl ActiveAccount {
         Posted { cause, asset: self.asset, entries }.into()
     }
 
-    /// Refuses to spend more than is available, or anything while the client owes us something. `spending` begins the
-    /// reason.
+    /// Refuses to spend more than is available, or anything at all while the account has an
+    /// overdraft. `spending` is the first clause of the refusal's message.
     fn check_available(&self, amount: Amount, spending: &str) -> Result<(), Refusal> {
         if !self.overdraft.is_zero() {
             let reason = format!(
@@ -234,8 +261,8 @@ impl ActiveAccount {
         Ok(())
     }
 
-    /// Takes back a deposit that a reorg removed. Nobody can refuse that, so what isn't
-    /// available any more becomes an overdraft.
+    /// Returns the entries that reverse a deposit after a reorg. A reorg can't be refused, so
+    /// whatever is no longer available becomes an overdraft.
     fn reverse(
         &self,
         account: AccountId,
@@ -287,7 +314,7 @@ impl ActiveAccount {
         Ok(vec![HoldRaised { transfer, amount }.into()])
     }
 
-    /// Books a final transfer, and releases the rest of its hold.
+    /// Debits a confirmed transfer, and releases the rest of its hold.
     fn post_hold(&self, charge: Charge) -> Result<Vec<AccountEvent>, Refusal> {
         let Charge { account, transfer, wallet, paid, fee, institution_share } = charge;
         let hold = self.hold(transfer)?;
@@ -307,7 +334,8 @@ impl ActiveAccount {
         Ok(vec![HoldPosted { transfer, asset: self.asset, entries }.into()])
     }
 
-    /// Undoes a payment and places its hold again, so the available balance stays the same.
+    /// Reverses a payment and places a hold for the same amount, so the available balance doesn't
+    /// change.
     fn restore(&self, charge: Charge) -> Result<Vec<AccountEvent>, Refusal> {
         let Charge { account, transfer, wallet, paid, fee, institution_share } = charge;
         let hold = HoldPlaced { transfer, amount: paid.checked_add(fee).ok_or_else(overflow)? };
@@ -328,7 +356,8 @@ impl ActiveAccount {
             .ok_or_else(|| Refusal::new(ErrorCode::HoldState, "this transfer has no hold"))
     }
 
-    /// Returns `None` if the event doesn't fit this claim, which means that the log is corrupt.
+    /// Applies an event. Returns `None` if it is impossible in this state, which means that the log
+    /// is corrupt.
     fn evolve(&mut self, event: &AccountEvent) -> Option<()> {
         let restrictions = self.restrictions.get_or_insert_default();
         let mut entries: &[JournalEntry] = &[];
@@ -369,7 +398,7 @@ impl ActiveAccount {
 }
 
 impl Restrictions {
-    /// Returns `None` if the transfer already has a hold.
+    /// Returns `None` if the transfer already has a hold, or on overflow.
     fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Option<()> {
         self.locked = self.locked.checked_add(amount)?;
         self.holds.insert(transfer, amount).is_none().then_some(())
@@ -382,7 +411,7 @@ impl Restrictions {
     }
 }
 
-/// Makes journal entries from rows of debit, credit, amount and purpose. Leaves out amounts of zero.
+/// Builds journal entries from `(debit, credit, amount, purpose)` rows, skipping zero amounts.
 fn journal_entries<const N: usize>(
     rows: [(LedgerAccount, LedgerAccount, Amount, Purpose); N],
 ) -> Vec<JournalEntry> {

@@ -1,6 +1,9 @@
-//! The keys with which users sign their votes on proposals, and the check of these signatures.
-//! Users sign the text that they read, so every reader of the log can verify what was approved,
-//! and needn't trust the server.
+//! Approval keys, with which users sign their votes on proposals, and the verification of those
+//! signatures.
+//!
+//! A user signs the *approval message*, which is the exact text that they read (see
+//! [`crate::approval_message`]). Any reader of the log can therefore verify what was approved
+//! without trusting the server.
 
 mod web_authn;
 
@@ -11,65 +14,71 @@ use crate::{Bytes, ErrorCode, Refusal, approval_message};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
-/// A public key that the governance configuration enrolls for a user. The private key can be in a file, in a
-/// PKCS#11 token or in an authenticator.
+/// A public key that the governance configuration enrolls for a user's votes.
+///
+/// The private key can be in a file, an HSM or a WebAuthn authenticator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ApprovalKey {
-    /// Signs the statement itself (RFC 8032).
+    /// Ed25519 over the approval message itself (RFC 8032).
     Ed25519 {
-        /// 32 bytes.
+        /// The 32-byte public key.
         key: Bytes,
     },
-    /// ECDSA on NIST P-256 with SHA-256 over the statement itself (FIPS 186-5).
+    /// ECDSA on NIST P-256 with SHA-256, over the approval message itself (FIPS 186-5).
     P256 {
         /// The compressed point: 33 bytes (SEC 1 §2.3.3).
         key: Bytes,
     },
-    /// A passkey, which signs an assertion that contains the statement's hash (WebAuthn Level 2).
+    /// A passkey, which signs an assertion that contains the approval message's hash (WebAuthn
+    /// Level 2).
     #[serde(rename = "webauthn")]
     WebAuthn {
         /// The compressed P-256 point: 33 bytes (SEC 1 §2.3.3).
         key: Bytes,
-        /// The id by which the authenticator finds the passkey.
+        /// The credential ID, by which the authenticator finds the passkey.
         credential: Bytes,
-        /// The relying party's id: the domain for which the passkey was created.
+        /// The relying party ID: the domain for which the passkey was created.
         rp_id: String,
-        /// The only origin whose pages may ask for signatures, as browsers write it.
+        /// The only origin from which assertions are accepted, as browsers serialize it.
         origin: String,
     },
 }
 
-/// The signature that proves a user's vote on a proposal. The user signs the statement, which is the
-/// text that they read.
+/// The signature that proves a user's vote on a proposal. It covers the approval message that the
+/// user read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum VoteEvidence {
-    /// From an Ed25519 or a P-256 key, over the statement itself.
+    /// A signature by an Ed25519 or P-256 key over the approval message itself.
     Signature {
-        /// 64 bytes. For ECDSA: r and s, 32 bytes each. A signature with the negated s is valid, too,
-        /// because nothing depends on a signature having only one form.
+        /// The 64-byte signature. For ECDSA it is `r ‖ s`, and a high `s` is accepted, because
+        /// nothing relies on signatures being non-malleable.
         signature: Bytes,
     },
-    /// From a passkey (WebAuthn Level 2 §6.3.3).
+    /// A passkey's assertion (WebAuthn Level 2 §6.3.3).
     Assertion {
+        /// `authenticatorData`: the hash of the relying party ID, the flags and the signature
+        /// counter.
         authenticator_data: Bytes,
-        /// `clientDataJSON`, as the browser made it.
+        /// `clientDataJSON`, exactly as the browser produced it.
         client_data: Bytes,
-        /// ECDSA in DER, over `authenticator_data` and the SHA-256 of `client_data`.
+        /// A DER-encoded ECDSA signature over `authenticator_data` followed by the SHA-256 of
+        /// `client_data`.
         signature: Bytes,
     },
 }
 
 impl ApprovalKey {
-    /// Returns the public key. It identifies the approval key, because no two in a governance configuration have the same.
+    /// Returns the public key. It is unique within a governance configuration, so it also
+    /// identifies the approval key.
     pub const fn public(&self) -> &Bytes {
         match self {
             Self::Ed25519 { key } | Self::P256 { key } | Self::WebAuthn { key, .. } => key,
         }
     }
 
-    /// Returns the name of the key's kind, as statements show it.
+    /// Returns the key type's name as it appears in approval messages.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Ed25519 { .. } => "ed25519",
@@ -95,7 +104,7 @@ impl ApprovalKey {
         }
     }
 
-    /// Whether `evidence` is this key's signature for exactly `text`.
+    /// Returns whether `evidence` is this key's signature over exactly `text`.
     pub fn verify(&self, text: &str, evidence: &VoteEvidence) -> bool {
         match (self, evidence) {
             (Self::Ed25519 { key }, VoteEvidence::Signature { signature }) => {
@@ -131,7 +140,7 @@ fn verify_p256(key: &Bytes, text: &str, signature: &Bytes) -> bool {
         .is_ok_and(|signature| verifying_key.verify(text.as_bytes(), &signature).is_ok())
 }
 
-/// Parses a public key. Accepts only the compressed form, so that each key has one spelling.
+/// Parses a P-256 public key. Accepts only the compressed form, so that each key has one encoding.
 fn p256_key(key: &Bytes) -> Option<VerifyingKey> {
     let bytes = key.array::<33>()?;
     VerifyingKey::from_sec1_bytes(&bytes).ok()

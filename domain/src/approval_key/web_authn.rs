@@ -1,21 +1,24 @@
-//! Verifies that a passkey signed a statement (WebAuthn Level 2 §7.2). A passkey signs no texts,
-//! only an *assertion*: data from the authenticator, and data from the browser with the statement's
-//! hash as its challenge. Sign counters aren't compared, because synced passkeys have none.
+//! Verifies that a passkey signed an approval message (WebAuthn Level 2 §7.2).
+//!
+//! A passkey can't sign arbitrary text. It signs an *assertion*: authenticator data, plus client
+//! data from the browser, whose challenge we set to the approval message's hash. Signature counters
+//! are not checked, because synced passkeys have none. Section numbers refer to Level 2 unless
+//! noted.
 
 use crate::{Bytes, Digest, ErrorCode, Refusal};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::Deserialize;
 
-/// The log keeps these bytes, so their number is limited.
+/// Limits the client data, because the log stores it permanently.
 const MAX_CLIENT_DATA_BYTES: usize = 4_096;
-/// As WebAuthn Level 2 §5.8.3 limits credential ids.
+/// The maximum length of a credential ID (§5.8.3).
 const MAX_CREDENTIAL_BYTES: usize = 1_023;
-/// As RFC 1035 §2.3.4 limits names.
+/// The maximum length of a domain name (RFC 1035 §2.3.4).
 const MAX_HOST_BYTES: usize = 253;
-/// Flags of an assertion (§6.1): the user was present, and the authenticator verified them.
+/// The UP and UV flags (§6.1): the user was present, and the authenticator verified them.
 const PRESENT_AND_VERIFIED: u8 = 0b0000_0101;
-/// Attested credential data or extensions follow, although nobody asked for them.
+/// The AT and ED flags: attested credential data or extensions follow. We request neither.
 const MORE_FOLLOWS: u8 = 0b1100_0000;
 const BACKUP_ELIGIBLE: u8 = 0b0000_1000;
 const BACKED_UP: u8 = 0b0001_0000;
@@ -29,12 +32,12 @@ struct ClientData {
     origin: String,
     #[serde(default, rename = "crossOrigin")]
     cross_origin: bool,
-    /// Present only if another origin framed the page (Level 3).
+    /// Present only if the page was framed by another origin (Level 3).
     #[serde(default, rename = "topOrigin")]
     top_origin: Option<serde::de::IgnoredAny>,
 }
 
-/// Whether `key` signed an assertion for `text`, on a page of `origin`.
+/// Returns whether the assertion is `key`'s signature for `text`, made on a page from `origin`.
 pub(super) fn verify(
     key: &VerifyingKey,
     rp_id: &str,
@@ -55,17 +58,18 @@ pub(super) fn verify(
     key.verify(&signed, &signature).is_ok()
 }
 
-/// The challenge that a page sends to the authenticator: base64url of the statement's SHA-256.
+/// Returns the challenge that the page must pass to the authenticator: the base64url of the SHA-256
+/// of `text`.
 fn challenge(text: &str) -> String {
     URL_SAFE_NO_PAD.encode(Digest::sha256(text.as_bytes()).0)
 }
 
-/// Checks the browser's part of the assertion (§7.2 steps 7 to 13).
+/// Checks the client data (§7.2 steps 7 to 13).
 fn client_data_fits(client_data: &Bytes, text: &str, origin: &str) -> bool {
     if client_data.as_slice().len() > MAX_CLIENT_DATA_BYTES {
         return false;
     }
-    // Refuses invalid UTF-8, trailing data and duplicate fields.
+    // Rejects invalid UTF-8, trailing data and duplicate fields.
     let Ok(parsed) = serde_json::from_slice::<ClientData>(client_data.as_slice()) else {
         return false;
     };
@@ -76,8 +80,8 @@ fn client_data_fits(client_data: &Bytes, text: &str, origin: &str) -> bool {
         && parsed.top_origin.is_none()
 }
 
-/// Checks the authenticator's part (§7.2 steps 15 to 18): 32 bytes with the relying party's hash, 1
-/// with flags, 4 with a counter, and nothing else.
+/// Checks the authenticator data (§7.2 steps 15 to 18). It must be exactly 37 bytes: the hash of
+/// the relying party ID (32), the flags (1) and the counter (4).
 fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
     let Some(bytes) = authenticator_data.array::<37>() else { return false };
     let Some((rp_id_hash, [flags, ..])) = bytes.split_first_chunk::<32>() else { return false };
@@ -89,7 +93,8 @@ fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
         && (flags & BACKED_UP == 0 || flags & BACKUP_ELIGIBLE != 0)
 }
 
-/// Checks that the names are well-formed, and that the origin belongs to the relying party.
+/// Checks that a passkey's credential ID, relying party ID and origin are well-formed, and that the
+/// origin belongs to the relying party.
 pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Result<(), Refusal> {
     let refuse = |reason: String| ErrorCode::ApprovalKeyInvalid.refuse(reason);
     if !(1..=MAX_CREDENTIAL_BYTES).contains(&credential.as_slice().len()) {
@@ -97,7 +102,7 @@ pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Resu
     }
     let (host, port) = match origin.split_once("://") {
         Some(("https", authority)) => authority.split_once(':').unwrap_or((authority, "")),
-        // Browsers offer passkeys without https only on localhost.
+        // Browsers allow passkeys over plain HTTP only on localhost.
         Some(("http", authority)) => {
             let (host, port) = authority.split_once(':').unwrap_or((authority, ""));
             if host != "localhost" {

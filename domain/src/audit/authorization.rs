@@ -1,7 +1,12 @@
-//! Checks whether a signer may use its key for an attempt. The log's rules allowed the attempt when
-//! it was authorized. But since then, officers may have frozen or quarantined something, and
-//! users, keys or the policy may have changed. So everything is checked again by the present
-//! state. `chains` checks the transaction itself.
+//! Decides whether a signer may sign an *attempt*: one of a transfer's candidate transactions.
+//!
+//! The rules allowed the attempt when the server authorized it. Since then, security officers may
+//! have set a freeze or a quarantine, and users, keys or the policy may have changed. So signers
+//! check everything again against the current state, through [`super::VerifiedState`]. The `chains`
+//! crate then checks the transaction's bytes against the resulting [`SignableAttempt`].
+//!
+//! An attempt's purpose (`returns`) is `None` for the payment itself, and otherwise a cancellation
+//! or a CPFP child. A *batch* pays several approved transfers, its *members*, in one transaction.
 
 use crate::{
     Amount, Asset, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, Tokens, TransferId,
@@ -15,8 +20,10 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// An attempt that a signer may sign, with everything that it needs to check the transaction. Only
-/// [`super::VerifiedState::authorized`] creates one.
+/// An attempt that a signer may sign, with everything needed to check its transaction.
+///
+/// Only [`super::VerifiedState::authorized`] and [`super::VerifiedState::authorized_again`] create
+/// one.
 #[derive(Clone, Debug)]
 pub struct SignableAttempt<'log> {
     intent: &'log Intent,
@@ -32,70 +39,77 @@ pub struct SignableAttempt<'log> {
     members: Vec<AuthorizedMember<'log>>,
 }
 
-/// A transfer that a batch may pay, or a call that may get its allowance.
+/// A transfer that a batch may pay, or a contract call whose allowance may be granted.
 #[derive(Clone, Copy, Debug)]
 pub struct AuthorizedMember<'log> {
+    /// What the quorum approved.
     pub intent: &'log Intent,
-    /// As [`SignableAttempt::delay_s`].
+    /// The time lock in seconds, as in [`SignableAttempt::delay_s`].
     pub delay_s: u64,
 }
 
 impl<'log> SignableAttempt<'log> {
-    /// The transfers that the attempt pays if it is a batch's, or the call if it grants an allowance. Empty for a
-    /// cancellation.
+    /// Returns the members if the attempt pays a batch, or the call if it grants an allowance.
+    /// Otherwise empty, including for a cancellation.
     pub fn members(&self) -> &[AuthorizedMember<'log>] {
         &self.members
     }
 
-    /// Seconds to wait after the approval: as approved, or as the policy in force requires if that
-    /// is longer.
+    /// Returns the time lock: the seconds to wait after approval. It is the longer of the approved
+    /// delay and the one that the current policy requires.
     pub const fn delay_s(&self) -> u64 {
         self.delay_s
     }
 
+    /// Returns the intent that the transaction must match.
     pub const fn intent(&self) -> &'log Intent {
         self.intent
     }
 
-    /// The wallet that must own the destination, and its key. `None` if the destination needn't be
-    /// ours.
+    /// Returns the wallet that must own the destination, and its key, or `None` if the destination
+    /// may be external.
     pub const fn receiver(&self) -> Option<(&'log ActiveWallet, &'log ActiveKey)> {
         self.receiver
     }
 
+    /// Returns the attempt to sign, which is the transfer's current one.
     pub const fn attempt(&self) -> &'log AttemptAuthorized {
         self.attempt
     }
 
+    /// Returns all of the transfer's attempts, including earlier ones.
     pub const fn attempts(&self) -> &'log Attempts {
         self.attempts
     }
 
-    /// The tokens of the policy in force.
+    /// Returns the tokens that the current policy admits.
     pub const fn tokens(&self) -> &'log Tokens {
         self.tokens
     }
 
-    /// The most that the attempt may cost if it is a cancellation.
+    /// Returns the maximum fee that applies if the attempt is a cancellation.
     pub const fn max_cancellation_fee(&self) -> Amount {
         self.max_cancellation_fee
     }
 
+    /// Returns the ID of the paying wallet.
     pub const fn wallet(&self) -> WalletId {
         self.wallet
     }
 
+    /// Returns the state of the paying wallet.
     pub const fn active_wallet(&self) -> &'log ActiveWallet {
         self.active_wallet
     }
 
+    /// Returns the paying wallet's key.
     pub const fn key(&self) -> &'log ActiveKey {
         self.key
     }
 }
 
-/// Returns the wallet and the key that the attempt uses. Signers have their own rule id for a key
-/// that they can't use.
+/// Returns the wallet and the key that the attempt uses. Reports an unusable key with the signers'
+/// own error code, [`ErrorCode::SignerKey`].
 fn check_attempt<'log>(
     state: &'log State,
     intent: &Intent,
@@ -110,8 +124,10 @@ fn check_attempt<'log>(
     })
 }
 
-/// Returns the attempt if a signer may sign it now. `has_signed_before` says that the signer has
-/// signed these bytes already, or others that exclude them.
+/// Returns the attempt if a signer may sign it now.
+///
+/// `has_signed_before` is whether the signer has already signed this transaction or one that
+/// conflicts with it.
 pub(super) fn authorized(
     state: &State,
     id: TransferId,
@@ -121,7 +137,7 @@ pub(super) fn authorized(
 ) -> Result<SignableAttempt<'_>, Refusal> {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    // Once a signature is in the log, nobody needs another one.
+    // Once the log has the attempt's signature, there is no reason to sign it again.
     let Transfer::Signing(attempts) = transfer else { return transfer.not_now() };
     if attempts.current.attempt != attempt {
         return ErrorCode::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
@@ -133,28 +149,31 @@ pub(super) fn authorized(
     }
     decision::check_request_frozen(state, request, attempts.returns)?;
     decision::check_released(request, request.delay_s, now)?;
-    // The approval must not have expired at this time. A signer that signed in time can sign a
-    // replacement later, because that pays the same or nobody. At the epoch nothing has expired.
+    // The approval must not have expired at `valid_at`. A signer that signed in time may sign a
+    // replacement later, because that makes the same payment or none. Using the Unix epoch disables
+    // the expiry check.
     let valid_at = if has_signed_before { Timestamp::EPOCH } else { now };
     let mut delay_s = request.delay_s;
     let mut members = Vec::new();
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
-        // No more signatures for the payment, even if the server goes on asking for them.
+        // Once a quorum has approved a cancellation, never sign the payment again, even if the
+        // server keeps requesting it.
         Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
             let reason = "its quorum canceled it, so only a cancellation can be signed";
             return ErrorCode::TransferState.refuse(reason);
         }
-        // Nobody approves internal transfers one by one. A quorum has limited what all of them may
+        // Internal transfers have no individual approval. Instead, a quorum has capped their total
         // cost.
         Some(ReturnPurpose::Cpfp { .. }) | None if request.is_automatic() => {
             decision::check_allowed(state, request)?;
-            // A contract can use its allowance without the call, so the grant must pass as if it were the call.
+            // A contract can spend its allowance without being called, so the grant must pass the
+            // same checks as the call.
             if let Some(call) = decision::calls::granted_call(state, request) {
                 members.push(check_granted_call(state, call, now, valid_at)?);
             }
         }
-        // Nobody approves a batch. Each member must pass as if it were paid alone.
+        // A batch has no approval of its own. Each member must pass as if it were paid alone.
         Some(ReturnPurpose::Cpfp { .. }) | None if request.is_batch() => {
             for withdrawal in request.withdrawals() {
                 members.push(check_member(state, withdrawal.transfer, now, valid_at)?);
@@ -164,7 +183,8 @@ pub(super) fn authorized(
             delay_s = delay_s.max(check_approval(state, request, now, valid_at)?);
         }
     }
-    // A cancellation is paid from what is left of the hold, so the hold needn't be complete.
+    // A cancellation is paid from what is left of the hold, so it doesn't need the full hold. A
+    // batch has no hold: its members' holds were checked above.
     if attempts.returns != Some(ReturnPurpose::Cancellation) && !request.is_batch() {
         check_hold(state, request)?;
     }
@@ -183,8 +203,10 @@ pub(super) fn authorized(
     })
 }
 
-/// Checks for a transfer that a batch pays, or a call that gets an allowance, all that a single payment must pass. Its
-/// approval must not have expired at `valid_at`.
+/// Applies the checks of a standalone payment to a batch member, or to a call that needs an
+/// allowance: freezes, the time lock, the hold and the approval.
+///
+/// The approval must not have expired at `valid_at`.
 pub fn check_member(
     state: &State,
     id: TransferId,
@@ -202,21 +224,23 @@ pub fn check_member(
     Ok(AuthorizedMember { intent: &request.intent, delay_s: delay_s.max(request.delay_s) })
 }
 
+/// Checks the call for which an allowance is being granted.
 fn check_granted_call(
     state: &State,
     call: TransferId,
     now: Timestamp,
     valid_at: Timestamp,
 ) -> Result<AuthorizedMember<'_>, Refusal> {
-    // After the rule `transfer-state` the server would ask again for ever, and block the wallet's nonces.
+    // Not `ErrorCode::TransferState`, after which the server would retry forever and block the
+    // wallet's nonces.
     if state.transfer(call).request().is_none() {
         return ErrorCode::SignerQuorum.refuse("its call has ended");
     }
     check_member(state, call, now, valid_at)
 }
 
-/// Checks that the payment may be canceled. This needs an approval only if the log has a signed
-/// payment.
+/// Checks that the payment may be canceled. That needs a quorum's approval only if the log contains
+/// a signed payment.
 fn check_cancellation(
     state: &State,
     attempts: &Attempts,
@@ -228,8 +252,8 @@ fn check_cancellation(
     find_approval(state, attempts.cancellation_approved_by, valid_at).map(drop)
 }
 
-/// Returns the votes on an approved proposal that hasn't expired at `valid_at`, and whose
-/// approvals still count.
+/// Returns the votes on a proposal, provided that it is approved, its approval has not expired at
+/// `valid_at`, and enough of its votes still count.
 fn find_approval(
     state: &State,
     proposal: Option<ProposalId>,
@@ -247,8 +271,8 @@ fn find_approval(
     Ok(votes)
 }
 
-/// Checks the quorum that was asked, and the one that the policy in force would ask. Returns the
-/// seconds that the policy in force lets the transfer wait.
+/// Checks the votes against both the proposal's original quorums and those that the current policy
+/// requires. Returns the current policy's time lock, in seconds.
 fn check_approval(
     state: &State,
     request: &TransferRequest,
@@ -272,8 +296,8 @@ fn check_approval(
     Ok(delay_s)
 }
 
-/// Returns the quorums and the delay that the policy in force requires. A policy that was tightened
-/// after the approval, or a longer time lock, counts at once.
+/// Returns the quorums and the time lock that the current policy requires. A stricter policy or a
+/// longer time lock thus applies immediately, even to approved transfers.
 fn current_requirements(
     state: &State,
     request: &TransferRequest,
@@ -289,8 +313,10 @@ fn current_requirements(
     Ok((quorums.clone(), decided.delay_s))
 }
 
-/// Returns the wallet that must own the destination, and its key. Refuses to pay a quarantined key,
-/// because an attacker may have it. A cancellation pays it nothing.
+/// Returns the wallet that must own the destination, and its key.
+///
+/// Refuses to pay a quarantined key, because an attacker may hold it. Cancellations are exempt,
+/// because they pay it nothing.
 fn receiver<'log>(
     state: &'log State,
     attempts: &Attempts,
@@ -306,10 +332,12 @@ fn receiver<'log>(
     Ok(Some((active_wallet, key.existing()?)))
 }
 
-/// Judges the transfer by the reader's own clock, because the server writes the dates of the log.
-/// This can only refuse what the dates allow. If the request was late, `arrived_at` counts instead
-/// of its date. Returns the seconds that the transfer must wait by this judgment: 0 if no request
-/// was late, because then the dates say everything.
+/// Evaluates the policy again using the signer's own clock, because the server controls the log's
+/// timestamps. This can only add restrictions.
+///
+/// A request is *late* if it reached the signer well after its timestamp, and then `arrived_at`
+/// replaces the timestamp. Returns the resulting time lock in seconds, or 0 if no request was late,
+/// in which case the log's timestamps suffice.
 pub(super) fn required_delay_by_own_clock(
     state: &State,
     id: TransferId,
@@ -321,7 +349,7 @@ pub(super) fn required_delay_by_own_clock(
     }
     let request = state.request(id)?;
     let returns = state.transfer(id).attempts().and_then(|attempts| attempts.returns);
-    // A cancellation pays nobody, and limits over time don't concern internal transfers.
+    // A cancellation pays no third party, and velocity limits don't apply to internal transfers.
     if returns == Some(ReturnPurpose::Cancellation) || request.is_automatic() {
         return Ok(0);
     }
@@ -337,6 +365,7 @@ pub(super) fn required_delay_by_own_clock(
     }
 }
 
+/// Checks that each paying account holds exactly the amount that the request reserved.
 fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let intent = &request.intent;
     let is_held = |(asset, needed): (&Asset, &Amount)| {
@@ -352,9 +381,11 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Counts users other than the initiator who have approved, are still approvers, and still have the
-/// key that they signed with. Their signatures were verified when their votes were read, and one
-/// over several proposals once for all of them.
+/// Checks that the approvals that still count satisfy `quorums`. An approval counts if its user is
+/// not the initiator, is still an approver, and still has the key that signed it.
+///
+/// Signatures are not verified here. That happened when each vote was replayed, and once per bulk
+/// approval.
 fn check_quorums(state: &State, votes: &Votes, quorums: &Quorums) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let initiator = votes.opened.initiator;

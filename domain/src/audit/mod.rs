@@ -1,6 +1,12 @@
-//! Reads a log for signers and auditors, who don't trust its writer. They decide the command of
-//! each entry again, on everything before it, and accept the entry only if the same events follow.
-//! They can't see blockchains: for deposits they count the signatures of observers.
+//! Verified replay of the event log, for signers and auditors, who don't trust the server that
+//! writes it.
+//!
+//! [`VerifiedState`] decides each entry's command again against the preceding state, and accepts
+//! the entry only if that produces the same events. Signers then use it to check whether they may
+//! sign a transaction.
+//!
+//! Replay has no chain access. For on-chain facts such as deposits, it relies on the signed
+//! attestations of *observers*, which run their own chain nodes.
 
 mod authorization;
 
@@ -12,42 +18,50 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The state of a log whose every entry was checked against the rules. It can only be built from
-/// the first entry on, or read from a snapshot, which the reader must have made itself.
+/// The state of a log in which every entry has been checked against the rules.
+///
+/// Build it by replaying from the first entry. Deserializing it checks nothing, so a reader must
+/// load only snapshots that it wrote itself.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct VerifiedState {
     state: State,
 }
 
+/// Why a log entry failed verification.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Violation {
-    /// The entries before make an event impossible.
+    /// One of the entry's events is impossible after the preceding entries.
     #[error("entry {position}: {error}")]
     Corrupt { position: Position, error: Corrupt },
-    /// A rule forbids the command, or other events follow from it.
+    /// A rule refuses the entry's command, or the command produces different events.
     #[error("entry {position} breaks a rule: {refusal}")]
     Unlawful { position: Position, refusal: Refusal },
+    /// The entry at `position` does not directly follow `head`, the last verified position.
     #[error("entry {position} follows entry {head}: an entry is missing or out of place")]
     Order { position: Position, head: Position },
 }
 
-/// Checks what the rules can't read in a command and its events: addresses, transactions and their signatures. It gets
-/// the state before the entry, and the entry's date. The crate `chains` provides it.
+/// A callback that validates the chain-specific content of a command and its events: addresses,
+/// transactions and their signatures.
+///
+/// It receives the state before the entry and the entry's timestamp. The `chains` crate implements
+/// it.
 pub type ContentCheck = fn(&State, &Command, &[(Stream, Event)], Timestamp) -> Result<(), Refusal>;
 
-/// Returns the events of the entry that may follow `state` with this command and date. There are none if the command
-/// changes nothing.
+/// Returns the events of the entry that may follow `state` with this command and timestamp. They
+/// are empty if the command changes nothing.
 ///
-/// This is the only definition of a valid entry. The server writes what it returns, and every reader compares an entry
-/// with it, so an honest server can't write an entry that signers refuse.
+/// This is the only definition of a valid entry. The server writes what it returns and every reader
+/// verifies against it, so an honest server can't write an entry that signers reject.
 pub fn decide_entry(
     state: &State,
     command: &Command,
     time: Timestamp,
     check_content: ContentCheck,
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
-    // Time locks are counted from the dates of entries.
+    // Timestamps must not go backwards, because time locks are measured from them.
     if time < state.time {
         let reason = format!("the entry is dated before the last one, which is of {}", state.time);
         return ErrorCode::SignerClock.refuse(reason);
@@ -64,17 +78,24 @@ pub fn decide_entry(
 }
 
 impl VerifiedState {
+    /// Returns the state after the last verified entry.
     pub const fn state(&self) -> &State {
         &self.state
     }
 
+    /// Returns the position and hash of the last verified entry.
     pub const fn head(&self) -> Head {
         self.state.head
     }
 
-    /// Applies an entry if [`decide_entry`] returns the same events, and calls `after_each` with the state after each
-    /// event. The caller has verified the entry's bytes and the hash chain. After an error this state must not be used
-    /// any more, because it may have applied a part of the entry.
+    /// Verifies the next entry with [`decide_entry`] and applies it, calling `after_each` with the
+    /// state after each event.
+    ///
+    /// The caller must already have verified the entry's bytes and the hash chain.
+    ///
+    /// # Errors
+    ///
+    /// After a [`Violation`], discard this state: the entry may have been partly applied.
     pub fn extend_each(
         &mut self,
         recorded: &RecordedEntry,
@@ -96,8 +117,8 @@ impl VerifiedState {
         evolved.map_err(|error| Violation::Corrupt { position, error })
     }
 
-    /// Returns the attempt if a quorum approved what it does and a signer may sign it. `now` is the
-    /// signer's own clock.
+    /// Returns a transfer's attempt if it is approved and a signer may sign it. `now` must come
+    /// from the signer's own clock.
     pub fn authorized(
         &self,
         transfer: TransferId,
@@ -107,8 +128,8 @@ impl VerifiedState {
         authorization::authorized(&self.state, transfer, attempt, now, false)
     }
 
-    /// As [`Self::authorized`], for a signer that has already signed these bytes, or others that
-    /// they exclude. The approval may have expired since.
+    /// Like [`Self::authorized`], for a signer that has already signed this transaction or one that
+    /// conflicts with it. Accepts an approval that has expired since.
     pub fn authorized_again(
         &self,
         transfer: TransferId,
@@ -118,10 +139,11 @@ impl VerifiedState {
         authorization::authorized(&self.state, transfer, attempt, now, true)
     }
 
-    /// Judges the transfer by the reader's own clock, besides the log's dates: as if it had been
-    /// requested at `arrived_at`, and together with the other requests in `late`. `arrived_at` is
-    /// `None` if the request wasn't late, so that its date counts. Returns how many seconds the
-    /// transfer must wait after its approval.
+    /// Evaluates the policy for a transfer using the reader's own clock, in case the server
+    /// backdated entries. Returns the time lock: the seconds to wait after approval.
+    ///
+    /// The transfer counts as requested at `arrived_at`, together with the other late requests in
+    /// `late`. Pass `None` if its request arrived on time, so that the log's timestamp applies.
     pub fn required_delay_by_own_clock(
         &self,
         transfer: TransferId,

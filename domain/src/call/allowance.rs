@@ -1,8 +1,9 @@
-//! Allowances, by which a contract takes the tokens of one call (`approve` of ERC-20). Two internal transfers surround such a
-//! call: the grant allows exactly its amount, and the revocation sets that back to 0.
+//! Tracks the ERC-20 allowances (`approve`) that let a contract take the tokens for one call.
 //!
-//! The revocation always follows, also if the call has used the allowance up. So it can be signed before anybody knows
-//! the call's outcome, and the log shows the end of each allowance.
+//! Two internal transfers surround such a call: the *grant* approves exactly the call's amount, and
+//! the *revocation* resets the allowance to 0. The revocation always follows, even if the call used
+//! up the allowance. It can therefore be signed before the call's outcome is known, and the log
+//! records the end of every allowance. The rules are in `decision/calls.rs`.
 
 use super::Call;
 use crate::{
@@ -13,25 +14,31 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The allowance of one call, from the request of its grant on.
+/// The allowance for one call, tracked from the moment its grant is requested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Allowance {
+    /// The wallet whose tokens the spender may take.
     pub wallet: WalletId,
     /// The token's contract.
     pub token: Address,
-    /// The contract that is called.
+    /// The contract that is called, and that receives the allowance.
     pub spender: Address,
+    /// The internal transfer that grants the allowance.
     pub grant: TransferId,
-    /// The grant's account nonce, from its first attempt on.
+    /// The grant's account nonce, or `None` before its first attempt.
     pub grant_nonce: Option<u64>,
-    /// `None` again if a revocation has failed, so that another one can follow.
+    /// The internal transfer that revokes the allowance. Reset to `None` if it fails, so that
+    /// another can follow.
     pub revocation: Option<TransferId>,
-    /// Set if the revocation is confirmed, or if the grant ended before any signer could sign it.
+    /// Whether the revocation is confirmed, or the grant ended before any signer could sign it.
     pub is_over: bool,
 }
 
 impl Intent {
-    /// Returns the contract of the token for which this call needs an allowance. A token's own contract needs none.
+    /// Returns the token contract for which this call needs an allowance.
+    ///
+    /// Returns `None` for a plain payment, for the native asset, and for a call to the token's own
+    /// contract.
     pub fn allowance_token<'a>(&self, tokens: &'a Tokens) -> Option<&'a Address> {
         self.call.as_ref()?;
         let contract = tokens.get(self.asset)?.id.contract();
@@ -40,6 +47,7 @@ impl Intent {
 }
 
 impl Call {
+    /// Builds the call `approve(spender, amount)` of ERC-20.
     pub(crate) fn approve(spender: &Address, amount: Amount) -> Result<Self, Refusal> {
         let function = format!("approve(address {spender}, uint256 {amount})")
             .parse()
@@ -49,7 +57,7 @@ impl Call {
 }
 
 impl State {
-    /// Notes a new grant or revocation. Ignores other moves.
+    /// Records a newly requested grant or revocation. Ignores other internal transfers.
     pub(crate) fn note_allowance_transfer(&mut self, requested: &InternalRequested) {
         let InternalRequested { intent, internal } = requested;
         let Some(call) = internal.allows else { return };
@@ -69,7 +77,7 @@ impl State {
         }
     }
 
-    /// Updates a call's allowance after an event of its move `id`.
+    /// Updates a call's allowance after an event of `id`, which is its grant or its revocation.
     pub(crate) fn follow_allowance(&mut self, call: TransferId, id: TransferId) {
         let Some(allowance) = self.allowances.get_mut(&call) else { return };
         let transfer = self.transfers.get(&id).unwrap_or(&Transfer::Unknown);
@@ -89,7 +97,7 @@ impl State {
         self.forget_allowance(call);
     }
 
-    /// Forgets an allowance once its call is forgotten, and no reorg can bring it back.
+    /// Prunes an allowance once its call has been pruned and no reorg can restore it.
     pub(crate) fn forget_allowance(&mut self, call: TransferId) {
         let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
             allowance.is_over && allowance.revocation.is_none_or(|id| !self.transfer(id).is_open())
@@ -99,8 +107,11 @@ impl State {
         }
     }
 
-    /// Returns whether a transfer stops counting towards limits over time. A call with an allowance never does, because
-    /// its contract could take the tokens without it.
+    /// Returns whether a transfer stops counting toward velocity limits, because it ended before it
+    /// could be signed.
+    ///
+    /// A call with an allowance never does, because its contract could take the tokens without
+    /// being called.
     pub fn frees_limits(&self, id: TransferId) -> bool {
         self.transfer(id).came_to_nothing() && !self.allowances.contains_key(&id)
     }

@@ -1,83 +1,106 @@
-//! Reads the text by which a quorum admits a contract's function, such as
-//! `deposit(uint256 {amount in usdc}, address {wallet})`. After each type of Solidity's ABI stands what is sent: a fixed
-//! value, or a placeholder. docs/operate/calls.md describes the form.
+//! Parses the function templates with which the policy's allowlist admits contract calls, such as
+//! `deposit(uint256 {amount in usdc}, address {wallet})`.
+//!
+//! Each Solidity ABI type is followed by a *slot* that determines the value to send: a literal, or
+//! a placeholder in braces. `docs/operate/calls.md` describes the syntax.
 
 use crate::{Bytes, NftId, TextError, text::as_text};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// The longest function. This also limits how deep tuples can be nested.
+/// The maximum length of a template. This also bounds the nesting depth of tuples.
 const MAX_CHARACTERS: usize = 500;
-/// The longest name of a value that the initiator chooses.
+/// The maximum length of the name of a value that the initiator chooses.
 const MAX_NAME_CHARACTERS: usize = 20;
 
-/// A contract's function, and what is sent for each of its arguments.
+/// A function template: a contract function's name, and the type and source of each argument.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Function {
     text: String,
     arguments: Vec<Argument>,
 }
 
+/// One argument of a [`Function`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Argument {
+    /// A single value, written as `uint24 500` or `address {wallet}`.
     Single(ValueType, ValueSlot),
-    /// Written as `address[] [{token}, 0x…]`. Its type is never [`ValueType::Bytes`].
+    /// A dynamic array, written as `address[] [{token}, 0x…]`. Its element type is never
+    /// [`ValueType::Bytes`].
     List(ValueType, Vec<ValueSlot>),
+    /// A tuple (a Solidity struct), written as arguments in parentheses.
     Tuple(Vec<Self>),
 }
 
+/// The Solidity ABI types that templates support.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ValueType {
+    /// `address`.
     Address,
+    /// `bool`.
     Bool,
+    /// `uint<N>`.
     Uint {
+        /// The width: a multiple of 8, from 8 to 256.
         bits: u16,
     },
-    /// Only numbers from 0 on can be sent.
+    /// `int<N>`. Only non-negative values can be sent.
     Int {
+        /// The width: a multiple of 8, from 8 to 256.
         bits: u16,
     },
+    /// `bytes<N>`.
     FixedBytes {
+        /// The number of bytes, from 1 to 32.
         length: u16,
     },
+    /// `bytes`, of dynamic length.
     Bytes,
 }
 
-/// The source of one value of a call.
+/// Where one value of a call comes from.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ValueSlot {
+    /// A literal that the template fixes.
     Fixed(String),
     /// `{wallet}`: the wallet's omnibus address.
     Wallet,
     /// `{token}`: the contract of the transfer's asset.
     Token,
-    /// `{amount in usdc}`: the transfer's amount. The symbol names the only asset that the transfer may have.
+    /// `{amount in usdc}`: the transfer's amount.
     Amount {
+        /// The only asset that the transfer may use. May be omitted only if the template has
+        /// `{token}`.
         symbol: Option<String>,
     },
-    /// `{least in weth}`, `{whom}`: the initiator chooses it. With a symbol, users read it as an amount of that asset.
+    /// `{least in weth}`, `{whom}`: a value that the call's initiator chooses.
     Chosen {
+        /// The name under which the initiator supplies the value.
         name: String,
+        /// If set, the value is shown to users as an amount of this asset.
         symbol: Option<String>,
     },
 }
 
 impl Function {
-    /// The function that stands for a payment of native coins without call data.
+    /// The template that stands for sending the native asset without calldata.
     pub const RECEIVE: &str = "receive()";
 
+    /// Returns the whole template as written.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
+    /// Returns the function's name, without its arguments.
     pub fn name(&self) -> &str {
         self.text.split('(').next().unwrap_or_default()
     }
 
+    /// Returns the top-level arguments.
     pub fn arguments(&self) -> &[Argument] {
         &self.arguments
     }
 
-    /// Returns all values in the order of the text, also those in lists and tuples.
+    /// Returns all slots in the order of the template, including those in arrays and tuples.
     pub fn slots(&self) -> Vec<(ValueType, &ValueSlot)> {
         self.arguments.iter().flat_map(Argument::slots).collect()
     }
@@ -86,7 +109,8 @@ impl Function {
         self.slots().iter().any(|(_, slot)| *slot == placeholder)
     }
 
-    /// Refuses placeholders with which a contract could take more than the transfer counts, or another asset.
+    /// Rejects placeholders that would let a contract take more than the transfer's amount, or a
+    /// different asset.
     fn check_placeholders(&self) -> Result<(), String> {
         let mut names = BTreeSet::new();
         for (_, slot) in self.slots() {
@@ -156,7 +180,8 @@ impl Argument {
 }
 
 impl ValueType {
-    /// Accepts only canonical names, because a function's selector is a hash of them.
+    /// Parses a type name. Accepts only canonical names, because the function selector is a hash of
+    /// them.
     fn named(name: &str) -> Option<Self> {
         let (kind, size) = name.split_at(name.find(char::is_numeric).unwrap_or(name.len()));
         let value_type = match (kind, size.parse::<u16>()) {
@@ -171,7 +196,7 @@ impl ValueType {
         (value_type.to_string() == name).then_some(value_type)
     }
 
-    /// Returns the bytes of a value, the most significant first. The error says what would be right.
+    /// Parses a value of this type into big-endian bytes. The error describes the expected format.
     pub fn read(self, text: &str) -> Result<Vec<u8>, String> {
         let hex = || Some(text.strip_prefix("0x")?.to_ascii_lowercase().parse::<Bytes>().ok()?.0);
         let sized = |length: u16| {
@@ -215,6 +240,8 @@ impl fmt::Display for ValueType {
 }
 
 impl ValueSlot {
+    /// Resolves the placeholder `{name}` or `{name in symbol}`, and checks that it suits
+    /// `value_type`.
     fn placeholder(
         value_type: ValueType,
         name: &str,
@@ -223,7 +250,7 @@ impl ValueSlot {
         if symbol.is_some() && !matches!(value_type, ValueType::Uint { .. }) {
             return Err(format!("`{name}` is an amount, so its type must be one like uint256"));
         }
-        // Upper case is refused, so that `{Wallet}` can't pass for `{wallet}`.
+        // Uppercase is rejected, so that `{Wallet}` can't be mistaken for `{wallet}`.
         let is_valid_name = (1..=MAX_NAME_CHARACTERS).contains(&name.len())
             && !name.contains(|letter: char| letter.is_ascii_uppercase());
         match (name, value_type) {
@@ -242,13 +269,13 @@ impl ValueSlot {
     }
 }
 
-/// Reads a function from left to right. It accepts no further spaces, and no character that humans can't see.
+/// A recursive descent parser for templates. It rejects extra spaces and invisible characters.
 struct FunctionReader<'a> {
     rest: &'a str,
 }
 
 impl<'a> FunctionReader<'a> {
-    /// Takes the next letters, digits and underscores, if there are any.
+    /// Consumes a possibly empty run of letters, digits and underscores.
     fn word(&mut self) -> &'a str {
         let end = self.rest.find(|next: char| !next.is_ascii_alphanumeric() && next != '_');
         let (word, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
@@ -256,7 +283,7 @@ impl<'a> FunctionReader<'a> {
         word
     }
 
-    /// Takes these characters, and returns whether they were next.
+    /// Consumes `characters` if they come next, and returns whether they did.
     fn skip(&mut self, characters: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(characters) else { return false };
         self.rest = rest;
@@ -270,6 +297,7 @@ impl<'a> FunctionReader<'a> {
         Err(format!("expected `{characters}` before `{}`", self.rest.escape_debug()))
     }
 
+    /// Parses comma-separated items, up to and including `end`.
     fn items_until<T>(
         &mut self,
         end: &str,

@@ -1,6 +1,9 @@
-//! Calls of contracts. A call is a transfer that names a function of its destination. The contract
-//! may take the transfer's amount, so holds, limits and freezes apply as to every payment. The network's family in
-//! `chains` writes the bytes.
+//! Smart contract calls. A *call* is a transfer that invokes a function of its destination.
+//!
+//! The policy's allowlist admits each function as a template ([`Function`]), and the user who
+//! initiates a call fills in its open values ([`Call`]). The contract may take the transfer's
+//! amount, so holds, limits and freezes apply as they do to any payment. This module validates
+//! templates and calls, and the `chains` crate encodes the calldata.
 
 mod allowance;
 mod function;
@@ -12,7 +15,8 @@ use crate::{Amount, Asset, ErrorCode, Intent, Network, Refusal, Tokens, approval
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The beginnings of the names of functions that pay somebody or let somebody take tokens. No limit would count that.
+/// Name prefixes of functions that transfer tokens or let another party take them, which would
+/// bypass the policy's limits.
 const FORBIDDEN_PREFIXES: [&str; 11] = [
     "approve",
     "authorizeOperator",
@@ -26,35 +30,41 @@ const FORBIDDEN_PREFIXES: [&str; 11] = [
     "setOperator",
     "transfer",
 ];
-/// The whole names of such functions: Compound's `allow`, `send` of ERC-777, and Dai's `push` and `move`.
+/// Exact names of such functions: Compound's `allow`, ERC-777's `send`, and Dai's `push` and
+/// `move`.
 const FORBIDDEN_NAMES: [&str; 4] = ["allow", "send", "push", "move"];
 
+/// The contract call in a transfer's [`Intent`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Call {
-    /// The function, as the allowlist has it.
+    /// The function's template, exactly as it appears in the allowlist.
     pub function: Function,
-    /// The values that the initiator has chosen, by name. Amounts are in base units.
+    /// The values that the initiator chose, by name. Amounts are in base units.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, String>,
 }
 
-/// A value of a function that the initiator of a call chooses.
+/// A value that a template leaves for the call's initiator to choose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CallParameter<'a> {
+    /// The placeholder's name, which is its key in [`Call::values`].
     pub name: &'a str,
+    /// The value's ABI type.
     pub value_type: ValueType,
-    /// Set if the value is an amount.
+    /// The asset, if the value is an amount.
     pub asset: Option<Asset>,
 }
 
 /// The asset that a function takes from the wallet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CallInputAsset {
-    /// It has no `{amount}`. Native coins can be sent along, if the contract accepts them.
+    /// The template has no `{amount}`. The native asset can be sent along, if the contract accepts
+    /// it.
     OptionalNative,
-    /// It has `{token}`.
+    /// The template has `{token}` and names no asset, so it takes any fungible token.
     AnyToken,
+    /// The template names the asset, as in `{amount in usdc}`.
     Only(Asset),
 }
 
@@ -63,6 +73,7 @@ fn asset_named(network: Network, symbol: &str) -> Option<Asset> {
 }
 
 impl CallInputAsset {
+    /// Returns whether a call of the function may use `asset`.
     pub fn fits(self, asset: Asset) -> bool {
         match self {
             Self::OptionalNative => asset.is_native(),
@@ -73,14 +84,20 @@ impl CallInputAsset {
 }
 
 impl Function {
-    /// Returns the one of a contract's functions that has this name or text. The asset decides between namesakes.
+    /// Finds the one function with this name or full template. If several share the name, `asset`
+    /// selects among them.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::DestinationAllowlist`] if none matches, and [`ErrorCode::CallInvalid`] if
+    /// several do.
     pub fn find<'a>(functions: &'a [Self], name: &str, asset: Asset) -> Result<&'a Self, Refusal> {
         let is_named = |function: &&Self| function.name() == name || function.as_str() == name;
         let mut candidates: Vec<_> = functions.iter().filter(is_named).collect();
         if candidates.len() > 1 {
             candidates.retain(|function| function.takes(asset.network()).fits(asset));
         }
-        // The refusals list no functions, because not every caller may read the policy.
+        // The refusals don't list the functions, because not every caller may read the policy.
         match candidates.as_slice() {
             [function] => Ok(function),
             [] => ErrorCode::DestinationAllowlist.refuse(format!(
@@ -91,7 +108,7 @@ impl Function {
         }
     }
 
-    /// Returns the values that the initiator chooses, in the order of the text.
+    /// Returns the values that the initiator chooses, in the order of the template.
     pub fn parameters(&self, network: Network) -> Vec<CallParameter<'_>> {
         let mut parameters = Vec::new();
         for (value_type, slot) in self.slots() {
@@ -103,7 +120,8 @@ impl Function {
         parameters
     }
 
-    /// Returns the asset that the function takes. The function must be a policy's, whose symbols were checked.
+    /// Returns the asset that the function takes. The function must come from a policy, so that its
+    /// symbols have been validated.
     pub fn takes(&self, network: Network) -> CallInputAsset {
         for (_, slot) in self.slots() {
             if let ValueSlot::Amount { symbol } = slot {
@@ -114,27 +132,28 @@ impl Function {
         CallInputAsset::OptionalNative
     }
 
-    /// Returns whether the initiator chooses an address. The contract could pass money on to it, although neither the
-    /// allowlist nor compliance has seen it.
+    /// Returns whether the initiator chooses an address. The contract could forward funds to it,
+    /// bypassing the allowlist and compliance screening.
     pub(crate) fn has_chosen_address(&self) -> bool {
         self.slots()
             .iter()
             .any(|slot| matches!(slot, (ValueType::Address, ValueSlot::Chosen { .. })))
     }
 
-    /// Returns whether it only sets an allowance of ERC-20 to 0. Users need that if a compromised server has left one.
+    /// Returns whether the function only resets an ERC-20 allowance to 0. Users need that if a
+    /// compromised server has left an allowance in place.
     pub fn is_revocation(&self) -> bool {
         matches!(self.arguments(), [Argument::Single(..), _])
             && self.as_str().starts_with("approve(address ")
             && self.as_str().ends_with(", uint256 0)")
     }
 
-    /// Checks that a policy with these tokens can admit the function.
+    /// Checks that a policy with these tokens may add the function to its allowlist.
     pub(crate) fn check_admissible(&self, network: Network, tokens: &Tokens) -> Result<(), String> {
         let name = self.name();
         let is_forbidden = FORBIDDEN_NAMES.contains(&name)
             || FORBIDDEN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        // An issuer needs `transferOwnership` when it replaces its wallet.
+        // A token issuer needs `transferOwnership` when it rotates its wallet.
         if is_forbidden && name != "transferOwnership" {
             return Err("it pays or gives an allowance, and no limit would count that".to_owned());
         }
@@ -151,7 +170,7 @@ impl Function {
         if self.has(&ValueSlot::Token) && takes.fits(network.native_asset()) {
             return Err("native assets have no contract that `{token}` could name".to_owned());
         }
-        // With the wallet as the owner, a vault's `withdraw` pays also without `{amount}`.
+        // Given our wallet as the owner, a vault's `withdraw` pays out even without an `{amount}`.
         if self.has_chosen_address()
             && (takes != CallInputAsset::OptionalNative || self.has(&ValueSlot::Wallet))
         {
@@ -169,7 +188,7 @@ fn refuse(reason: impl Into<String>) -> Result<(), Refusal> {
 }
 
 impl Call {
-    /// Checks that the transfer and the chosen values fill in the function.
+    /// Checks that the intent and the chosen values are valid for the template.
     pub(crate) fn check(&self, intent: &Intent) -> Result<(), Refusal> {
         self.check_payment(intent)?;
         let parameters = self.function.parameters(intent.network);
@@ -194,7 +213,7 @@ impl Call {
         Ok(())
     }
 
-    /// Checks that the transfer counts what the function takes.
+    /// Checks that the intent's asset and amount account for what the function takes.
     fn check_payment(&self, intent: &Intent) -> Result<(), Refusal> {
         let name = self.function.name();
         let takes = self.function.takes(intent.network);
@@ -230,12 +249,13 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the name of each chosen value, and the value as humans read it.
+    /// Returns the name of each chosen value, with the value formatted for users.
     pub fn readable_values(&self, network: Network, tokens: &Tokens) -> Vec<(&str, String)> {
         let values = self.value_phrases(network, tokens).into_iter();
         values.map(|(name, value)| (name, value.to_string())).collect()
     }
 
+    /// Like [`Self::readable_values`], but returns phrases for an approval message.
     pub(crate) fn value_phrases(&self, network: Network, tokens: &Tokens) -> Vec<(&str, Phrase)> {
         let mut phrases = Vec::new();
         for CallParameter { name, asset, .. } in self.function.parameters(network) {

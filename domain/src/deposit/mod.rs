@@ -1,8 +1,13 @@
-//! A deposit's life: from a block to a client's account, and back if a reorg removes it.
+//! The deposit aggregate: tracks an incoming payment from its block to the client's account, and
+//! back if a reorg removes it.
 //!
-//! The server reports the block that has the deposit. The client gets it once it has enough
-//! confirmations and every check of compliance is clear. A deposit is in one block at a time: before
-//! the server can report another one, it must report the reorg that removed the first.
+//! The server reports the block that contains the deposit. The client is credited once the deposit
+//! has enough confirmations and compliance screening is clear. Compliance officers can instead
+//! *hold* it in a separate account. A deposit is in one block at a time: the server must report the
+//! reorg that removed it before reporting another block.
+//!
+//! A deposit's *place*, such as `txid:vout`, identifies it on its chain and determines its ID. The
+//! rules that involve wallets and accounts are in `decision/deposits.rs`.
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
@@ -17,88 +22,106 @@ mod tests;
 events! {
     DepositEvent:
 
-    /// A payment to an address of ours is in a block.
+    /// A payment to one of our addresses was found in a block.
     pub struct DepositSeen = "deposit.seen" {
+        /// The receiving wallet.
         pub wallet: WalletId,
+        /// The receiving address.
         pub address: Address,
-        /// The account of the address. For a token, the same client's account in that token.
+        /// The account that owns the address. For a token, the same client's account in that token.
         pub account: AccountId,
+        /// The deposited asset.
         pub asset: Asset,
+        /// The amount in base units of `asset`.
         pub amount: Amount,
+        /// How the funds arrived, which determines when they become spendable.
         pub origin: DepositOrigin,
-        /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
-        /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
-        /// log is about several items); `id#call.symbol` for what a call of ours brought without a log; or the
-        /// discrepancy that reconciliation found.
+        /// Identifies the deposit on its chain. One of:
+        ///
+        /// - `txid:vout` for a UTXO, or `txid:vout#symbol` for a token in that output
+        /// - the transaction ID, or `id#number` where one transaction can pay us several times
+        /// - `id#number.n` if one EVM token log covers several items
+        /// - `id#call.symbol` for funds that our own contract call brought in without emitting a
+        ///   log
+        /// - the discrepancy that reconciliation found
         pub place: String,
+        /// The block that contains the deposit.
         pub block: BlockRef,
-        /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.
+        /// The sending addresses. `None` if the server's node can't determine them, or if there are
+        /// more than [`MAX_SOURCE_ADDRESSES`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub source_addresses: Option<BTreeSet<Address>>,
     }
 
-    /// The deposit has enough confirmations, and waits for compliance.
+    /// The deposit has enough confirmations and is pending compliance screening.
     pub struct QueuedForScreening = "deposit.queued-for-screening" {
-        /// Blocks from the deposit's own to the tip, both counted.
+        /// The number of blocks from the deposit's block to the tip, inclusive.
         pub confirmations: u32,
     }
 
-    /// The deposit has enough confirmations and is cleared. It now belongs to the client.
+    /// The deposit has enough confirmations, passed screening, and was credited to the client.
     pub struct Credited = "deposit.credited" {
-        /// Blocks from the deposit's own to the tip, both counted.
+        /// The number of blocks from the deposit's block to the tip, inclusive.
         pub confirmations: u32,
     }
 
-    /// Compliance officers decided that the client doesn't get the deposit.
+    /// Compliance officers decided to withhold the deposit from the client.
     pub struct Held = "deposit.held" {
-        /// Gets the deposit instead of the client's account. It can only pay the address that compliance
-        /// officers chose.
+        /// The account credited instead of the client's. It can pay only the address that the
+        /// compliance officers chose.
         pub account: AccountId,
+        /// Where the funds will go.
         pub ending: HeldOutcome,
-        /// Blocks from the deposit's own to the tip, both counted.
+        /// The number of blocks from the deposit's block to the tip, inclusive.
         pub confirmations: u32,
+        /// The proposal that the compliance officers approved.
         pub proposal: ProposalId,
     }
 
-    /// A reorg removed the deposit's block. What was credited is taken back.
+    /// A reorg removed the deposit's block. Any credit is reversed.
     pub struct Reverted = "deposit.reverted" {
+        /// The block that was removed.
         pub block: BlockRef,
     }
 
-    /// The deposit is in another block.
+    /// A reverted deposit was found in a block again.
     pub struct SeenAgain = "deposit.seen-again" {
-        /// What the new block has. A contract that runs again can pay another amount, or somebody else.
+        /// The deposit as it appears in the new block. A re-executed contract can pay a different
+        /// amount or recipient.
         pub seen: DepositSeen,
     }
 }
 
+/// Identifies a block by height and hash.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BlockRef {
-    /// The number of blocks before it.
+    /// The block's height; the genesis block has 0.
     pub height: u64,
+    /// The block's hash, which distinguishes it from competing blocks at the same height.
     pub hash: BlockHash,
 }
 
-/// The highest number of source addresses that a deposit names.
+/// The maximum number of source addresses that a deposit can record.
 pub const MAX_SOURCE_ADDRESSES: usize = 256;
 
+/// How a deposit's funds reached the address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DepositOrigin {
-    /// A transaction paid the address.
+    /// An ordinary transaction.
     Payment,
-    /// A block reward was paid to the address.
+    /// A block reward.
     Coinbase,
-    /// The deposit left Litecoin's extension block (MWEB).
+    /// A peg-out from Litecoin's MimbleWimble extension block (MWEB).
     PegOut,
-    /// Reconciliation found it in the wallet's balance, and a quorum credited it.
+    /// A surplus that reconciliation found in the wallet's balance, and that a quorum credited.
     Discrepancy,
 }
 
 impl DepositOrigin {
-    /// The confirmations after which the chain lets it be spent: `COINBASE_MATURITY` and
-    /// `PEGOUT_MATURITY` of Litecoin Core's `consensus/consensus.h`.
+    /// Returns the confirmations that consensus requires before the output can be spent:
+    /// `COINBASE_MATURITY` and `PEGOUT_MATURITY` in Litecoin Core's `consensus/consensus.h`.
     const fn maturity(self) -> u32 {
         match self {
             Self::Payment | Self::Discrepancy => 1,
@@ -108,10 +131,12 @@ impl DepositOrigin {
     }
 }
 
-/// The longest name of a place or a block. There is a limit because every reader of the log keeps these
-/// names. A Solana signature in base58 has at most 88 bytes, and a number of 5 digits follows it.
+/// The maximum length of a place or block hash, bounded because every reader of the log keeps these
+/// strings. A Solana place fits: a base58 signature of up to 88 bytes, followed by a 5-digit
+/// number.
 const MAX_NAME_BYTES: usize = 96;
 
+/// Refuses a place or block hash that is longer than [`MAX_NAME_BYTES`].
 pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
     if name.len() <= MAX_NAME_BYTES {
         return Ok(());
@@ -136,76 +161,92 @@ impl DepositSeen {
         check_name(self.block.hash.as_str())
     }
 
-    /// The place of a token that an output has besides its native coins. Record the token's deposit
-    /// first: once the native coins are credited, the wallet gets the UTXO with the tokens that the
-    /// log knows by then.
+    /// Returns the place of a token that a UTXO carries alongside its native asset.
+    ///
+    /// Record the token's deposit first: when the native asset is credited, the wallet receives the
+    /// UTXO with only the tokens that the log has recorded by then.
     pub fn place_in(outpoint: &str, token: Asset) -> String {
         format!("{outpoint}#{}", token.symbol().to_lowercase())
     }
 
-    /// The transaction's id on networks with accounts, and the outpoint on others.
+    /// Strips the `#…` suffix from a place, which leaves the transaction ID on account-based
+    /// networks and the outpoint on UTXO networks.
     pub fn transaction(place: &str) -> &str {
         place.split_once('#').map_or(place, |(transaction, _)| transaction)
     }
 
-    /// The confirmations that the deposit needs: those that the policy asks for, or more if its
-    /// chain doesn't let it be spent before.
+    /// Returns the confirmations that the deposit needs: the number that the `policy` requires, or
+    /// its origin's maturity period if that is longer.
     pub fn required(&self, policy: u32) -> u32 {
         policy.max(self.origin.maturity())
     }
 }
 
 named_enum! {
-    /// What becomes of a deposit that its client doesn't get. An ordinary transfer carries it out.
+    /// Where a held deposit goes instead of to the client. An ordinary transfer moves the funds.
     pub enum HeldOutcome {
-        /// It goes back to whoever sent it.
+        /// Back to its sender.
         Returned = "returned",
-        /// An authority gets it.
+        /// To an authority.
         Seized = "seized",
     }
 }
 
+/// The state of one deposit.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Deposit {
+    /// The log has no record of this deposit.
     #[default]
     Unknown,
     /// In a block, with too few confirmations.
     Confirming(Box<DepositSeen>),
-    /// Has enough confirmations. Until compliance clears it, it is no part of the wallet's funds.
+    /// Has enough confirmations, but is not part of the wallet's funds until screening clears it.
     PendingScreening {
+        /// The deposit as reported.
         seen: Box<DepositSeen>,
+        /// Its confirmations when it was queued for screening.
         confirmations: u32,
     },
+    /// Credited to the client or, if it is held, to a restricted account. A reorg can still revert
+    /// it.
     Credited(Box<DepositSeen>),
-    /// In no block at the moment.
+    /// Removed by a reorg, and not currently in any block.
     Reverted(Box<DepositSeen>),
-    /// Credited, and so deep in its chain that no reorg is expected to undo it. Readers of
-    /// the log remember its id for a week, and then only the height of such blocks.
+    /// Credited, and buried too deep for a reorg to be expected. Readers of the log keep its ID for
+    /// a week, and after that only the height up to which deposits were pruned.
     Finalized,
 }
 
+/// A command for the [`Deposit`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Records the deposit in a block. Idempotent for the same block.
     See(DepositSeen),
+    /// Credits a deposit that has enough confirmations, or queues it for screening if it is not yet
+    /// cleared.
     Credit {
-        /// Blocks from the deposit's own to the tip, both counted.
+        /// The number of blocks from the deposit's block to the tip, inclusive.
         confirmations: u32,
-        /// The confirmations that the policy asks for.
+        /// The confirmations that the policy requires.
         required: u32,
-        /// Whether every check of compliance is clear.
+        /// Whether every compliance check is clear.
         is_cleared: bool,
     },
-    /// Credits another account than the client's.
+    /// Credits a deposit that is pending screening to a restricted account instead of the client's.
     Hold {
+        /// The restricted account.
         account: AccountId,
+        /// Where the funds will go.
         ending: HeldOutcome,
+        /// The proposal that compliance officers approved.
         proposal: ProposalId,
     },
-    /// A reorg removed the deposit's block.
+    /// Records that a reorg removed the deposit's block.
     Revert,
 }
 
 impl Deposit {
+    /// Returns the state's name. A finalized deposit is reported as `credited`.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -216,11 +257,13 @@ impl Deposit {
         }
     }
 
-    /// Whether it is in a block, and not credited yet.
+    /// Whether the deposit is in a block but not yet credited.
     pub(crate) const fn is_waiting(&self) -> bool {
         matches!(self, Self::Confirming(_) | Self::PendingScreening { .. })
     }
 
+    /// Returns the deposit's details, or `None` if it is unknown or they were pruned at
+    /// finalization.
     pub fn seen(&self) -> Option<&DepositSeen> {
         match self {
             Self::Unknown | Self::Finalized => None,
@@ -231,8 +274,8 @@ impl Deposit {
         }
     }
 
-    /// Finalizes a credited deposit whose block is at most at this height. Returns the height of its block, or `None` if
-    /// nothing changes.
+    /// Finalizes the deposit if it is credited and its block is at or below `height`. Returns that
+    /// block's height, or `None` if nothing changed.
     pub(crate) fn finalize(&mut self, height: u64) -> Option<u64> {
         let Self::Credited(seen) = self else { return None };
         let deposit_height = Some(seen.block.height).filter(|own_height| *own_height <= height)?;
@@ -256,7 +299,7 @@ impl Aggregate for Deposit {
                 seen.check()?;
                 Ok(vec![SeenAgain { seen }.into()])
             }
-            // The watcher reads blocks again after a restart.
+            // Idempotent, because the chain watcher rescans blocks after a restart.
             (
                 Self::Confirming(before)
                 | Self::PendingScreening { seen: before, .. }

@@ -1,13 +1,15 @@
-//! Events as the log stores them: a type such as `deposit.seen`, and its fields as JSON. Each
-//! aggregate declares its own with the macro `events!`, and [`Event`] is one of any aggregate.
+//! The stored form of domain events: a type string such as `deposit.seen`, and the fields as JSON.
+//!
+//! Each aggregate declares its events with the `events!` macro. [`Event`] wraps the events of all
+//! aggregates; it is what [`crate::decide`] returns and [`crate::State::apply`] consumes.
 
 use crate::{
     account, clients, counterparties, deposit, freeze, governance, key, labels, lists, price,
     proposal, reconciliation, reserves, screening, signer, subjects, transfer, wallet,
 };
 
-/// Declares the enum of an aggregate's events, and a struct for each of them. The type under which the log stores an
-/// event follows the struct's name.
+/// Declares an aggregate's event enum and one struct per event. In
+/// `pub struct Name = "type" { … }`, the string is the type under which the log stores the event.
 macro_rules! events {
     ($name:ident: $($(#[$doc:meta])* pub struct $variant:ident = $kind:literal $fields:tt)*) => {
         $($(#[$doc])*
@@ -15,6 +17,7 @@ macro_rules! events {
         #[serde(deny_unknown_fields)]
         pub struct $variant $fields)*
 
+        /// The events of this module's aggregate.
         #[derive(Clone, PartialEq, Eq, Debug)]
         #[allow(clippy::large_enum_variant, reason = "few events are in memory at a time")]
         pub enum $name {
@@ -22,20 +25,21 @@ macro_rules! events {
         }
 
         impl $name {
-            /// The stored type.
+            /// Returns the event's type string, as stored in the log.
             pub const fn kind(&self) -> &'static str {
                 match self { $(Self::$variant(_) => $kind,)* }
             }
 
-            /// Every stored type of this aggregate.
+            /// The type strings of all of this aggregate's events.
             pub const KINDS: &'static [&'static str] = &[$($kind),*];
 
-            /// JSON without white space, with fields in the order of their declaration.
+            /// Encodes the fields as compact JSON, in declaration order.
             pub fn encode(&self) -> Result<Vec<u8>, serde_json::Error> {
                 match self { $(Self::$variant(fields) => serde_json::to_vec(fields),)* }
             }
 
-            /// Returns `None` if the type is not this aggregate's.
+            /// Decodes an event from its type string and JSON fields. Returns `None` if the type
+            /// belongs to another aggregate or is unknown.
             pub fn decode(kind: &str, fields: &[u8]) -> Option<Result<Self, serde_json::Error>> {
                 match kind {
                     $($kind => Some(serde_json::from_slice(fields).map(Self::$variant)),)*
@@ -54,25 +58,38 @@ macro_rules! events {
 
 pub(crate) use events;
 
-/// Declares [`Event`], which can be an event of any of these aggregates.
+/// Declares [`Event`] with one variant for each aggregate's event enum.
 macro_rules! all_events {
     ($($variant:ident($event:ty)),* $(,)?) => {
+        /// A domain event of any aggregate.
         #[derive(Clone, PartialEq, Eq, Debug)]
         pub enum Event {
-            $($variant($event),)*
+            $(
+            /// An event of the aggregate that this variant is named after.
+            $variant($event),
+            )*
         }
 
         impl Event {
+            /// Returns the event's type string as stored in the log, such as `deposit.seen`.
             pub const fn kind(&self) -> &'static str {
                 match self { $(Self::$variant(event) => event.kind(),)* }
             }
 
+            /// Encodes the event's fields as compact JSON, in declaration order.
             pub fn encode(&self) -> Result<Vec<u8>, serde_json::Error> {
                 match self { $(Self::$variant(event) => event.encode(),)* }
             }
 
-            /// Reads a stored event. Refuses unknown, missing and duplicate fields.
-            /// [`crate::Recorded::read`] also refuses JSON that `encode` would write differently.
+            /// Decodes a stored event from its type string and JSON fields.
+            ///
+            /// [`crate::RecordedEntry::read`] additionally rejects non-canonical JSON, which
+            /// [`Self::encode`] would write differently.
+            ///
+            /// # Errors
+            ///
+            /// [`DecodeError::Unknown`] for an unknown type, and [`DecodeError::Malformed`] for
+            /// unknown, missing or duplicate fields.
             pub fn decode(kind: &str, fields: &[u8]) -> Result<Self, DecodeError> {
                 $(if let Some(decoded) = <$event>::decode(kind, fields) {
                     return decoded.map(Self::$variant).map_err(|error| DecodeError::Malformed {
@@ -113,12 +130,14 @@ all_events! {
     Label(labels::LabelEvent),
 }
 
-/// A stored event that this build can't read.
+/// The reason why this build can't decode a stored event.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// A newer build wrote it, or it is not an event of Strongroom.
+    /// The type is unknown: a newer build wrote the event, or it is not a Strongroom event.
     #[error("event {kind} is unknown to this build: use a newer one")]
     Unknown { kind: String },
+    /// The JSON does not match the fields of the event's type.
     #[error("the fields of {kind} do not fit its type: {error}")]
     Malformed { kind: String, error: String },
 }

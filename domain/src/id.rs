@@ -1,15 +1,18 @@
-//! Identifiers, with a type for each kind of thing, so that nobody can confuse two kinds.
+//! UUID newtypes, one for each kind of entity, so that the compiler rejects a mix-up.
 //!
-//! Some are derived from what they identify, such as a deposit's from its place on the chain. So the
-//! same thing always gets the same id, and every reader of the log can check it.
+//! Some IDs are *derived* by hashing what they identify, such as a deposit's location on its chain.
+//! The same entity then always gets the same ID, and every reader of the log can verify it.
 //!
-//! The ids of transfers and proposals begin with their date. Readers of the log forget old ones, and
-//! refuse a new id that isn't higher than those (`closed.rs`).
+//! Transfer and proposal IDs start with a timestamp. That lets readers of the log prune old ones
+//! and still prevent reuse, by refusing any new ID that is not higher than the pruned ones
+//! (`closed.rs`).
 
 use crate::{TextError, Timestamp, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
+/// Declares UUID newtypes that are formatted, parsed and serialized as lowercase hyphenated
+/// strings.
 macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {$(
         $(#[$doc])*
@@ -31,7 +34,7 @@ macro_rules! ids {
                     TextError(format!("`{text}` is not a {kind}: expected a lower-case hyphenated UUID"))
                 };
                 let id = Uuid::try_parse(text).map_err(|_| refuse())?;
-                // Each id has only one spelling. Otherwise one event could have two hashes.
+                // Accept only the canonical form. Otherwise one event could have two hashes.
                 let is_canonical = id.as_hyphenated().encode_lower(&mut Uuid::encode_buffer()) == text;
                 if is_canonical { Ok(Self(id)) } else { Err(refuse()) }
             }
@@ -42,31 +45,38 @@ macro_rules! ids {
 }
 
 ids! {
+    /// Identifies an event log, and so one installation. Set at genesis.
     LogId,
-    /// A user or service account that the governance configuration enrolls. Random, so that it says nothing about the
+    /// Identifies an enrolled user or service account. Random, so that it reveals nothing about the
     /// user.
     UserId,
+    /// Identifies a client of the institution, the owner of accounts.
     ClientId,
-    /// A client's claim in one asset.
+    /// Identifies an account: a client's ledger balance in one asset.
     AccountId,
-    /// A key and its addresses on one network.
+    /// Identifies a wallet: one key and its addresses on one network.
     WalletId,
-    /// One transfer, with all its attempts. Begins with its date.
+    /// Identifies a transfer across all its attempts. Starts with a timestamp.
     TransferId,
-    /// One question to a quorum. Begins with its date.
+    /// Identifies a proposal: a request for a quorum's approval. Starts with a timestamp.
     ProposalId,
-    /// One output or payment to an address of ours. Derived from its place on the chain.
+    /// Identifies one output or payment to one of our addresses. Derived from its location on the
+    /// chain.
     DepositId,
-    /// One key, in an HSM or in shares.
+    /// Identifies a signing key, whatever its scheme. Stays the same when its shares change.
     KeyId,
-    /// One `strongroom-signer` process and its data.
+    /// Identifies one `strongroom-signer` process and its data.
     SignerId,
+    /// Identifies a freeze: a security officer's stop on payments.
     FreezeId,
+    /// Identifies a discrepancy that reconciliation found.
     DiscrepancyId,
-    /// A person or company whose data the compliance server has: a client, an owner, an originator or a
-    /// beneficiary. A client's is the client's id.
+    /// Identifies a data subject, a person or company whose data the compliance server holds: a
+    /// client, an owner, an originator or a beneficiary. A client's subject ID equals its client
+    /// ID.
     SubjectId,
-    /// Everything that compliance reported about one transfer, deposit or address. Derived from it.
+    /// Identifies the screening results for one transfer, deposit or address, from which it is
+    /// derived.
     ScreeningId,
 }
 
@@ -77,13 +87,16 @@ impl From<ClientId> for SubjectId {
 }
 
 impl UserId {
-    /// The server, which asks for refills by itself. No user can have this id.
+    /// The server, as the initiator of the refills that it proposes itself. No user can have this
+    /// ID.
     pub const SERVER: Self = Self(Uuid::max());
 }
 
 impl KeyId {
-    /// The number of the account (BIP 48) from which offline signers derive their parts of a multisig
-    /// key. It has only 31 bits of the id. Two keys with the same number would have the same
+    /// Returns the BIP 48 account index from which offline signers derive their keys for this
+    /// multisig key.
+    ///
+    /// It is only the low 31 bits of the ID. Two keys with the same index would have the same
     /// addresses, so the second one is refused.
     pub const fn account(self) -> u128 {
         self.0.as_u128() & 0x7fff_ffff
@@ -91,8 +104,10 @@ impl KeyId {
 }
 
 impl DepositId {
-    /// Derived from the place on the chain, so that seeing a deposit twice gives the same id.
-    /// `place` is as in [`DepositSeen::place`](crate::deposit::DepositSeen::place).
+    /// Derives the ID from the deposit's location on the chain, so that seeing a deposit twice
+    /// yields the same ID.
+    ///
+    /// See [`DepositSeen::place`](crate::deposit::DepositSeen::place) for the format of `place`.
     #[must_use]
     pub fn derive(network: crate::Network, place: &str) -> Self {
         Self(derived("strongroom/deposit/v1", &[network.name(), place]))
@@ -100,29 +115,33 @@ impl DepositId {
 }
 
 impl TransferId {
-    /// The transfer that brings gas for a deposit of a token. Its id is derived from the deposit's, so every reader of
-    /// the log can check which deposit it is for.
+    /// Derives the ID of the gas top-up for a token deposit, so that every reader of the log can
+    /// verify which deposit it is for.
     #[must_use]
     pub fn for_gas(deposit: DepositId, requested_at: Timestamp) -> Self {
         Self(dated("strongroom/gas/v1", &[&deposit.to_string()], requested_at))
     }
 
+    /// Whether this ID was derived from `deposit` by [`Self::for_gas`].
     pub(crate) fn is_gas_for(self, deposit: DepositId) -> bool {
         self == Self::for_gas(deposit, self.date())
     }
 
+    /// Returns the timestamp that the ID starts with.
     pub(crate) fn date(self) -> Timestamp {
         date_of(self.0)
     }
 }
 
 impl ProposalId {
+    /// Returns the timestamp that the ID starts with.
     pub(crate) fn date(self) -> Timestamp {
         date_of(self.0)
     }
 }
 
-/// The date in the first 48 bits, in milliseconds since 1970 as in UUIDs of version 7 (RFC 9562, section 5.7).
+/// Reads the timestamp in the first 48 bits: Unix milliseconds, as in UUIDv7 (RFC 9562, section
+/// 5.7).
 fn date_of(id: Uuid) -> Timestamp {
     let append = |number: u64, byte: &u8| number.saturating_mul(256).saturating_add((*byte).into());
     let millis = id.as_bytes().iter().take(6).fold(0, append);
@@ -130,36 +149,37 @@ fn date_of(id: Uuid) -> Timestamp {
 }
 
 impl AccountId {
-    /// The client's account in this token, which the first deposit opens.
+    /// Derives the ID of the client's account in `token`, which the first deposit opens
+    /// automatically.
     #[must_use]
     pub fn derive(client: ClientId, token: crate::Asset) -> Self {
         Self(derived("strongroom/account/v1", &[&client.to_string(), &token.to_string()]))
     }
 
-    /// The account of a deposit that its client doesn't get.
+    /// Derives the ID of the restricted account that receives a deposit held by compliance.
     #[must_use]
     pub fn held(deposit: DepositId) -> Self {
         Self(derived("strongroom/withheld/v1", &[&deposit.to_string()]))
     }
 }
 
-/// Returns `true` for a UUID of version 8, which only derived ids are.
+/// Whether `id` is a UUIDv8, the version reserved for derived IDs.
 pub(crate) const fn is_derived(id: Uuid) -> bool {
     id.get_version_num() == 8
 }
 
-/// Like [`derived`], but the id begins with a date.
+/// Like [`derived`], but overwrites the first 48 bits with `date`.
 pub(crate) fn dated(tag: &str, parts: &[&str], date: Timestamp) -> Uuid {
     let mut bytes = derived(tag, parts).into_bytes();
     let millis = date.micros().checked_div(1_000).unwrap_or_default().to_be_bytes();
-    // The date has 48 bits, so the first 2 of the 8 bytes are always zero.
+    // The timestamp fits in 48 bits, so the first 2 of the 8 bytes are always zero.
     for (to, from) in bytes.iter_mut().zip(millis.into_iter().skip(2)) {
         *to = from;
     }
     Uuid::from_bytes(bytes)
 }
 
-/// A UUID of version 8 that follows from these texts. `tag` keeps different kinds of ids apart.
+/// Derives a UUIDv8 by hashing `parts`. `tag` provides domain separation between kinds of ID.
 pub(crate) fn derived(tag: &str, parts: &[&str]) -> Uuid {
     let digest = crate::Digest::tagged(tag, parts);
     let mut bytes = [0; 16];

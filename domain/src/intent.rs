@@ -1,5 +1,7 @@
-//! What a transfer should do. Approvers read it, and signers compare transactions with it. UTXOs,
-//! nonces and fee rates are chosen later, for each attempt.
+//! The intent of a transfer: what to pay, from where, to whom, and at what maximum fee.
+//!
+//! Approvers review the intent, and signers verify every transaction against it. UTXOs, nonces and
+//! fee rates are not part of it: they are chosen later, for each attempt.
 
 use crate::{
     AccountId, Address, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Refusal,
@@ -8,62 +10,70 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// The chain-independent description of a transfer, which approvers approve and signers enforce.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Intent {
+    /// The transfer that this intent belongs to.
     pub transfer: TransferId,
-    /// The order's number in the accounting system, or a note. The transfer's id follows from it
-    /// ([`TransferId::ordered`]).
+    /// The external ID: the order's number in the institution's accounting system, or a note. If
+    /// present, the transfer's ID is derived from it ([`TransferId::ordered`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<Label>,
-    /// The account that pays the amount.
+    /// The ledger account that is debited for the amount.
     pub account: AccountId,
+    /// The wallet that pays on chain.
     pub wallet: WalletId,
     /// The wallet's network.
     pub network: Network,
+    /// The asset to send.
     pub asset: Asset,
-    /// In base units of the asset.
+    /// The amount in base units of `asset`.
     pub amount: Amount,
-    /// Whether the network's fee comes out of `amount`. If not, it is added. Always false for a
-    /// token.
+    /// Whether the network fee is subtracted from `amount` rather than added to it. Always `false`
+    /// for a token.
     pub subtract_fee: bool,
+    /// The recipient's address, or the contract's for a call.
     pub destination: Address,
-    /// The payee's invoice, on networks where payees write one.
+    /// The payee's invoice, on Lightning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<PaymentRequest>,
-    /// The function of the destination that is called. It may take `amount`, which can then be 0.
+    /// The contract function to call at the destination. The call may spend `amount`, which can be
+    /// 0 in this case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<Box<Call>>,
-    /// Whether the destination is a contract, as the server's node said when the payment was
-    /// requested. Approvers read it. Signers can't verify it, and no rule depends on it.
+    /// Whether the destination is a contract, according to the server's node at request time. Shown
+    /// to approvers only: signers can't verify it, and no rule depends on it.
     pub to_contract: bool,
-    /// The account that pays the network's fee in native coins: `account` itself, unless a token is
-    /// paid.
+    /// The account that pays the network fee, in the native asset. Equal to `account` unless
+    /// `asset` is a token.
     pub fee_account: AccountId,
-    /// The highest fee that the network may take, in base units of the native asset.
+    /// The maximum network fee, in base units of the native asset.
     pub max_fee: Amount,
 }
 
-/// What a payee has signed: an invoice of Lightning (BOLT 11). It can be paid once. `chains` reads it.
+/// A Lightning invoice (BOLT 11), signed by the payee and payable once. The `chains` crate parses
+/// it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PaymentRequest {
-    /// As the payee wrote it.
+    /// The encoded invoice, exactly as the payee issued it.
     pub text: String,
     /// The payment hash: 64 lower-case hex digits.
     pub id: String,
-    /// When the payee's node stops taking the payment.
+    /// When the payee's node stops accepting the payment.
     pub expires_at: Timestamp,
 }
 
-/// The shortest time in which users can approve a payment, in seconds.
+/// The minimum remaining lifetime of an invoice, in seconds, so that approvers have time to vote.
 const MIN_APPROVAL_TIME_S: u64 = 60;
 
-/// The longest payment request. Most have 300 to 1,500 bytes.
+/// The maximum length of an invoice. Most are 300 to 1,500 bytes.
 const MAX_REQUEST_BYTES: usize = 4_096;
 
 impl PaymentRequest {
-    /// Refuses an invoice on a network that has none, a malformed one, and one that expires before it can be approved.
+    /// Refuses an invoice that is malformed, is not for a Lightning network, or expires before it
+    /// can be approved.
     pub(crate) fn check(&self, network: Network, now: Timestamp) -> Result<(), Refusal> {
         let refuse = |reason: String| ErrorCode::PaymentRequest.refuse(reason);
         if !network.has_own_node() {
@@ -91,16 +101,22 @@ impl PaymentRequest {
 }
 
 impl Intent {
+    /// Returns the network on which the transfer is made.
     pub const fn network(&self) -> Network {
         self.network
     }
 
-    /// Whether a wallet on this network can pay it.
+    /// Whether a wallet on `network` can pay this intent.
     pub(crate) fn is_on(&self, network: Network) -> bool {
         self.network == network && network.holds(self.asset)
     }
 
-    /// Returns the amount that reaches the destination: less `fee` if the amount includes it, and otherwise all.
+    /// Returns the amount that reaches the destination if the network fee is `fee`.
+    ///
+    /// # Errors
+    ///
+    /// With `subtract_fee`, [`ErrorCode::AmountInvalid`] for a token, and [`ErrorCode::MaxFee`] if
+    /// the fee would consume the whole amount.
     pub fn amount_after_fee(&self, fee: Amount) -> Result<Amount, Refusal> {
         if !self.subtract_fee {
             return Ok(self.amount);
@@ -116,18 +132,24 @@ impl Intent {
         })
     }
 
-    /// The most that can leave the wallet, including the fee.
+    /// Returns the amounts to reserve: the most that can leave the wallet in each asset, including
+    /// the fee.
     pub fn set_aside(&self) -> Result<AssetAmounts, Refusal> {
         let fee = if self.subtract_fee { Amount::ZERO } else { self.max_fee };
         self.leaves(self.amount, fee)
     }
 
-    /// The highest fee, without the amount.
+    /// Returns just the max fee, as an amount of the native asset.
     pub fn fee_alone(&self) -> AssetAmounts {
         [(self.network().native_asset(), self.max_fee)].into()
     }
 
-    /// What leaves the wallet if `paid` reaches the destination and the network takes `fee`.
+    /// Returns the wallet's outflow in each asset if `paid` reaches the destination and the network
+    /// fee is `fee`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::AmountInvalid`] if the sum overflows.
     pub fn leaves(&self, paid: Amount, fee: Amount) -> Result<AssetAmounts, Refusal> {
         if !self.asset.is_native() {
             return Ok([(self.asset, paid), (self.network().native_asset(), fee)].into());
@@ -140,12 +162,13 @@ impl Intent {
         Ok([(self.asset, total)].into())
     }
 
-    /// The account that pays for what leaves the wallet in `asset`.
+    /// Returns the account that is debited for the outflow in `asset`.
     pub fn payer(&self, asset: Asset) -> AccountId {
         if asset == self.asset { self.account } else { self.fee_account }
     }
 
-    /// Every account that reserves money for the transfer.
+    /// Returns the accounts on which the transfer places holds: one, or two if the fee account
+    /// differs.
     pub fn payers(&self) -> BTreeSet<AccountId> {
         [self.account, self.fee_account].into()
     }

@@ -1,8 +1,8 @@
-//! Labels by which users know wallets, signers, clients and accounts. The policy has the labels of
-//! destinations.
+//! The aggregate of display names (*labels*) for wallets, signers, clients and accounts. The labels
+//! of allowlisted destinations are in the policy instead.
 //!
-//! Former labels are kept, because the statement of a proposal has the labels of the time when it was
-//! opened, and must stay the same while users sign it.
+//! Past labels are kept, because a proposal's approval message shows the labels as of its opening,
+//! and must not change while approvers sign it.
 
 use crate::{
     AccountId, Aggregate, ClientId, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, TextError,
@@ -14,27 +14,33 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 events! {
     LabelEvent:
 
-    /// Something has its first label, or another one.
+    /// A label was set for the first time, or replaced.
     pub struct LabelChanged = "label.changed" {
+        /// The labeled entity.
         pub labeled: LabelTarget,
-        /// Never a person's name, because the log is never erased.
+        /// The new label. Must not be a person's name, because the log is never erased.
         pub label: Label,
-        /// `None` if it needed no quorum.
+        /// The proposal that approved the change, or `None` if it needed no quorum.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub proposal: Option<ProposalId>,
     }
 }
 
-/// What can have a label. Its text is `wallet-<id>`, and so on.
+/// An entity that can have a label. Formatted as `<kind>-<id>`, such as `wallet-<id>`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum LabelTarget {
+    /// A wallet. Changing its existing label requires a quorum.
     Wallet(WalletId),
+    /// A signer. Changing its existing label requires a quorum.
     Signer(SignerId),
+    /// A client. Its label can change without a quorum.
     Client(ClientId),
+    /// An account. Its label can change without a quorum.
     Account(AccountId),
 }
 
 impl LabelTarget {
+    /// Returns the kind of entity, such as `wallet`.
     pub const fn kind(self) -> &'static str {
         match self {
             Self::Wallet(_) => "wallet",
@@ -44,7 +50,7 @@ impl LabelTarget {
         }
     }
 
-    /// Its id, without the kind.
+    /// Returns the entity's ID, without the kind prefix.
     pub fn id(self) -> String {
         match self {
             Self::Wallet(id) => id.to_string(),
@@ -54,7 +60,8 @@ impl LabelTarget {
         }
     }
 
-    /// Whether approvers rely on its label. Then only a quorum changes it, and no two in use have the same.
+    /// Whether approvers rely on this entity's label. If so, only a quorum can change it, and it
+    /// must be unique among those in use.
     pub(crate) const fn is_relied_on(self) -> bool {
         match self {
             Self::Wallet(_) | Self::Signer(_) => true,
@@ -91,22 +98,22 @@ impl FromStr for LabelTarget {
 
 as_text!(LabelTarget);
 
-/// All present and former labels.
+/// All current and past labels.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Labels {
-    /// By the number of the change that gave the label, counted from 1.
+    /// Each entity's label history, keyed by the global, 1-based sequence number of the change.
     given: BTreeMap<LabelTarget, BTreeMap<u64, Label>>,
     /// The number of changes so far.
     changes: u64,
 }
 
 impl Labels {
-    /// The present label.
+    /// Returns the entity's current label, if it has one.
     pub fn get(&self, labeled: LabelTarget) -> Option<&Label> {
         self.given.get(&labeled)?.last_key_value().map(|(_, label)| label)
     }
 
-    /// Everything that has a label, with the present one. Wallets and signers come first.
+    /// Returns every labeled entity with its current label, wallets and signers first.
     pub fn all(&self) -> impl Iterator<Item = (LabelTarget, &Label)> {
         self.given.iter().filter_map(|(labeled, labels)| {
             let (_, present) = labels.last_key_value()?;
@@ -114,12 +121,14 @@ impl Labels {
         })
     }
 
-    /// The number of the last change. `None` if nothing has a label.
+    /// Returns the sequence number of the latest change, for use with [`Self::after`]. `None` if no
+    /// label was ever set.
     pub(crate) fn last_change(&self) -> Option<u64> {
         (self.changes > 0).then_some(self.changes)
     }
 
-    /// The label that something had after this change.
+    /// Returns the entity's label as of the change with this sequence number. A `change` of `None`
+    /// means before the first one.
     pub fn after(&self, change: Option<u64>, labeled: LabelTarget) -> Option<&Label> {
         self.given.get(&labeled)?.range(..=change?).next_back().map(|(_, label)| label)
     }
@@ -127,7 +136,7 @@ impl Labels {
 
 impl Aggregate for Labels {
     const KIND: &'static str = "labels";
-    /// The caller has checked that the thing exists.
+    /// The caller has checked that the entity exists.
     type Command = LabelChanged;
     type Event = LabelEvent;
 
@@ -137,7 +146,7 @@ impl Aggregate for Labels {
         let before = self.get(labeled);
         if before == Some(label) {
             return match changed.proposal {
-                // A client of the API repeats its request if the response got lost.
+                // Idempotent, because an API caller retries if the response was lost.
                 None => Ok(Vec::new()),
                 Some(_) => ErrorCode::LabelState.refuse(format!("{label} is its label already")),
             };

@@ -1,12 +1,14 @@
-//! The custody rules.
+//! Strongroom's custody rules, as a pure, event-sourced state machine with no I/O, clock or
+//! randomness.
 //!
-//! [`decide`] responds to a command with events, or with a reason for refusal. [`State`] results from
-//! all events so far. All functions are pure, and the log has each command with its time. So every
-//! signer and auditor can decide a command again, and gets the same events.
+//! [`decide`] turns a [`Command`] into events or a [`Refusal`], and [`State`] is the result of
+//! applying all events so far. The event log stores each command with its timestamp, so every
+//! signer and auditor can re-run the decision and verify that it yields the same events. The docs
+//! in this crate call any process that replays the log a *reader of the log*.
 //!
-//! Each aggregate, such as a wallet or a transfer, has a module that knows only itself. The
-//! functions in `decision/` combine them, and check rules that concern several, such as who may do
-//! something.
+//! Each aggregate, such as a wallet or a transfer, has a module that enforces only its own
+//! invariants. The functions in `decision/` combine aggregates and enforce the rules that span
+//! them, such as authorization.
 //!
 //! # Example
 //!
@@ -14,7 +16,7 @@
 //! use strongroom_domain::{Command, ErrorCode, State, Timestamp, decide};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // The first command is always the governance configuration, which all approvers except auto-approvers have signed.
+//! // The first command installs the governance configuration, signed by every human approver.
 //! let governance = std::fs::read_to_string("tests/golden/initialize.json")?;
 //! let genesis: Command = serde_json::from_str(&governance)?;
 //! let now: Timestamp = "2026-11-22T12:00:00.000000Z".parse()?;
@@ -33,15 +35,16 @@
 //!
 //! # Where to start
 //!
-//! - [`Command`]: everything that can be asked for
-//! - [`decide`]: returns the events of a command, or refuses it
-//! - [`State`]: what results from all events
-//! - [`policy`]: what an institution requires of transfers
-//! - [`transfer`], [`wallet`], [`account`], [`key`]: the rules of a single one
-//! - [`audit::VerifiedState`]: decides every command again, for signers and auditors
+//! - [`Command`]: every request that can change the state
+//! - [`decide`]: returns a command's events, or refuses it
+//! - [`State`]: the state of all aggregates
+//! - [`policy`]: the institution's rules for transfers
+//! - [`transfer`], [`wallet`], [`account`], [`key`]: the main aggregates
+//! - [`audit::VerifiedState`]: re-runs every decision, for signers and auditors
 //!
 //! Terms are defined in `docs/glossary.md`.
 
+#![warn(missing_docs)]
 #![warn(clippy::arithmetic_side_effects, clippy::as_conversions)]
 
 pub mod account;

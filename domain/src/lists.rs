@@ -1,8 +1,12 @@
-//! Addresses that must not be paid: those on sanctions lists, and on the institution's own. Every
-//! reader of the log can derive them again from the lists' files.
+//! The aggregate of blocked addresses: those on sanctions lists and on the institution's own
+//! blocklists.
 //!
-//! Compliance officers must accept a file that is older than the last one or much shorter, because it
-//! may lack addresses that are still listed.
+//! The compliance server reads each list's published file and records the address changes in the
+//! log, where screening decisions look them up. Any reader of the log can re-derive the addresses
+//! from the files.
+//!
+//! A file that is older or much shorter than the previous one may be missing addresses that are
+//! still listed, so compliance officers must accept it first.
 
 use crate::{
     Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp,
@@ -16,70 +20,83 @@ use std::collections::{BTreeMap, BTreeSet};
 events! {
     ListEvent:
 
-    /// The compliance server read a list. It does so at least daily, also if nothing changed.
+    /// The compliance server read a list. It does so at least daily, even if nothing changed.
     pub struct ListRead = "lists.read" {
-        /// Such as `ofac-sdn`.
+        /// The list's name, such as `ofac-sdn`.
         pub list: Label,
-        /// When the list was published, as its file says.
+        /// The publication time stated in the file.
         pub published: Timestamp,
         /// The file's SHA-256.
         pub sha256: Digest,
-        /// The people, companies and others in the file.
+        /// The number of people, companies and other entities in the file.
         pub entries: u64,
-        /// New addresses on the list, in every form in which the same key can be paid.
+        /// The newly listed addresses, in every format in which the same key can be paid.
         pub added: BTreeSet<Address>,
+        /// The addresses that are no longer listed.
         pub removed: BTreeSet<Address>,
-        /// How many changes of the same file follow in later entries, because each has at most
-        /// [`MAX_CHANGES`].
+        /// How many more changes from this file follow in later events, since each holds at most
+        /// [`MAX_CHANGES`]. 0 completes the file.
         pub rest: u64,
-        /// When the entry before this one about the same list was signed, so that the custody server can't leave one out.
+        /// The signing time of the previous event for this list, or `None` for the first. This
+        /// chains the events, so that the custody server can't drop one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub after: Option<Timestamp>,
         /// The compliance server's signature of [`crate::approval_message::list_read`].
         pub signed: ServiceAccountSignature,
     }
 
-    /// Compliance officers accepted a file that is older than the last one, or lacks many of its entries.
+    /// Compliance officers accepted a file that is older than the previous one, or has far fewer
+    /// entries.
     pub struct Accepted = "lists.accepted" {
+        /// The list's name.
         pub list: Label,
         /// The file's SHA-256.
         pub sha256: Digest,
+        /// The proposal that the compliance officers approved.
         pub proposal: ProposalId,
     }
 }
 
-/// The most changes that one [`ListRead`] can have, so that it fits into an entry of the log.
+/// The maximum number of added and removed addresses in one [`ListRead`], so that it fits in a log
+/// entry.
 pub const MAX_CHANGES: usize = 1_000;
-/// Users must accept a file that lacks more than a twentieth of the last one's entries.
+/// A file that shrinks by more than one twentieth of its entries needs compliance officers'
+/// acceptance.
 const MAX_LOSS_DIVISOR: u64 = 20;
 
-/// Every list, as it was last read.
+/// The current contents of every list.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SanctionsLists {
     known: BTreeMap<Label, LastRead>,
-    /// The lists that name each address.
+    /// For each blocked address, the lists that contain it.
     named_by: BTreeMap<Address, BTreeSet<Label>>,
-    /// Files that officers have accepted, and that weren't read yet.
+    /// For each list, the SHA-256 of a file that compliance officers accepted and that has not been
+    /// fully read yet.
     accepted: BTreeMap<Label, Digest>,
 }
 
-/// The last file of a list that the compliance server read.
+/// Metadata about the most recently read file of a list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LastRead {
+    /// The publication time stated in the file.
     pub published: Timestamp,
+    /// The file's SHA-256.
     pub sha256: Digest,
+    /// The number of people, companies and other entities in the file.
     pub entries: u64,
-    /// When the last entry about it was signed.
+    /// When the list's latest [`ListRead`] was signed.
     pub at: Timestamp,
-    /// When all changes of a file were last in the log.
+    /// When a file was last recorded in full, which determines the list's freshness. `None` until
+    /// the first file is complete.
     pub complete_at: Option<Timestamp>,
 }
 
+/// A command for the [`SanctionsLists`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// The caller has verified the signature.
+    /// Records an update to a list. The caller has verified the compliance server's signature.
     ListRead(ListRead),
-    /// Compliance officers approved.
+    /// Accepts an older or shorter file, after compliance officers' approval.
     Accept(Accepted),
 }
 
@@ -88,21 +105,23 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
 }
 
 impl SanctionsLists {
+    /// Returns every list that has been read, with its latest file.
     pub fn known(&self) -> &BTreeMap<Label, LastRead> {
         &self.known
     }
 
-    /// A list that names this address, of those that the rules need. Nobody reads the others any more.
+    /// Returns a list that contains `address`, among those that `rules` require. Other lists are
+    /// ignored, because they are no longer updated.
     pub fn naming(&self, address: &Address, rules: &ListRules) -> Option<&Label> {
         self.named_by.get(address)?.iter().find(|list| rules.need.contains(*list))
     }
 
-    /// The addresses that this list names.
+    /// Returns the addresses on `list`.
     pub fn addresses<'a>(&'a self, list: &'a Label) -> impl Iterator<Item = &'a Address> {
         self.named_by.iter().filter(|(_, lists)| lists.contains(list)).map(|(address, _)| address)
     }
 
-    /// Whether every list that the rules need was read recently enough at `now`.
+    /// Whether every required list was read in full within `rules.max_age_s` of `now`.
     pub fn are_current(&self, rules: &ListRules, now: Timestamp) -> bool {
         rules.need.iter().all(|list| {
             let complete_at = self.known.get(list).and_then(|last_read| last_read.complete_at);
@@ -110,6 +129,8 @@ impl SanctionsLists {
         })
     }
 
+    /// Checks that `read` directly follows the list's previous update, is consistent with its
+    /// contents, and is not from an older or much shorter file that officers have not accepted.
     fn check(&self, read: &ListRead) -> Result<(), Refusal> {
         if !read.list.is_id() {
             return refuse("a list's name has 1 to 40 of a-z, 0-9 and -");
@@ -161,7 +182,8 @@ impl Aggregate for SanctionsLists {
         match command {
             Command::ListRead(read) => {
                 let last_read = self.known.get(&read.list);
-                // The compliance server repeats an entry if it doesn't know whether it arrived.
+                // Idempotent, because the compliance server retries if it can't tell whether an
+                // update arrived.
                 if last_read.is_some_and(|last_read| {
                     last_read.at == read.signed.at && last_read.sha256 == read.sha256
                 }) {

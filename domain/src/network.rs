@@ -1,100 +1,109 @@
-//! Networks and their native coins, one row each. The address and transaction formats are in
-//! `chains`, in the directory of the network's family.
+//! The table of supported networks and their native assets.
+//!
+//! It has only the properties that the domain's rules need. Address and transaction formats are in
+//! the `chains` crate, in one directory per *family*: a group of networks that share those formats,
+//! such as all EVM networks.
 
 use crate::{Amount, Asset};
 use serde::{Deserialize, Serialize};
 use std::{cmp::Ordering, fmt, hash, str::FromStr};
 
-/// A network that a wallet can live on. It is compared and stored by name.
+/// A network on which a wallet can exist. It is compared and serialized by name.
 ///
-/// This is not an enum, so that no code can match on networks: their differences are columns of the
-/// table below, or belong to the family.
+/// This is deliberately not an enum, so that no code can match on individual networks. Differences
+/// between them belong in a column of the network table, or in the chain family.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Network {
     row: &'static Row,
 }
 
+/// The static properties of one network.
 struct Row {
     name: &'static str,
-    /// The chain's id in the standard CAIP-2, such as `eip155:1`.
+    /// The CAIP-2 chain ID, such as `eip155:1`.
     caip2: &'static str,
     funds: FundsModel,
     assets: Assets,
     signs: SignatureKind,
     costs: Costs,
     tested: Tested,
-    /// How long the network usually takes for a block, in milliseconds. 0 if somebody makes blocks by hand.
+    /// The typical block interval in milliseconds. 0 if there is none, as when blocks are mined on
+    /// demand.
     block_ms: u64,
     symbol: &'static str,
     decimals: u8,
-    /// The name of the native coins' base unit.
+    /// The name of the native asset's base unit.
     unit: &'static str,
-    /// The network whose coins it moves, as Lightning moves Bitcoin's. `None` if it has its own coins.
+    /// The network whose native asset this one uses, as Lightning uses Bitcoin's. `None` if it has
+    /// its own.
     native_asset_of: Option<Network>,
     public_names: Option<PublicNames>,
 }
 
-/// How users know a mainnet. It is only shown, so it can be changed at any time.
+/// Display names for a mainnet. No rule depends on them, so they can change at any time.
 #[derive(Clone, Copy, Debug)]
 pub struct PublicNames {
+    /// The network's common name, such as `Ethereum`.
     pub network: &'static str,
+    /// The native asset's common name, such as `Ether`.
     pub asset: &'static str,
-    /// What comes before a transaction's id in a link to a block explorer.
+    /// A block explorer's URL prefix, to which a transaction ID is appended.
     pub explorer: &'static str,
 }
 
-/// Whether a transaction can limit what it costs.
+/// Whether a transaction can cap its total fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Costs {
     Capped,
-    /// The chain also charges for what no field limits. Optimism does so for publishing the
-    /// transaction on Ethereum.
+    /// The chain adds a charge that no transaction field limits, such as Optimism's L1 data fee.
     Uncapped,
 }
 
-/// The most real thing against which Strongroom's tests have paid on a network (docs/status.md).
+/// The most realistic environment in which Strongroom's tests have made payments on a network
+/// (docs/status.md).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Tested {
-    /// A full node of this network, on a chain of its own.
+    /// The network's own full node software, on a private chain.
     Node,
     /// A simulator, or the node of a similar network.
     Preview,
 }
 
-/// What a network's wallets can hold besides its native coins.
+/// What a network's wallets can hold besides the native asset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Assets {
     NativeOnly,
     Tokens,
 }
 
-/// How a network keeps a wallet's funds.
+/// How a network represents funds, which determines how the attempts of a transfer exclude each
+/// other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FundsModel {
-    /// As transaction outputs (UTXOs). Each is spent once, as a whole.
+    /// Unspent transaction outputs, each spent once and in full.
     Utxo,
-    /// As the balance of an account, whose transactions are numbered.
+    /// An account balance, with a sequential nonce for each transaction.
     AccountWithNonce,
-    /// As the balance of an account, whose transactions have no numbers. On Solana, each attempt of a transfer
-    /// creates the same receipt account. It can be created only once, so only one attempt can take effect.
+    /// An account balance without nonces. On Solana, every attempt of a transfer creates the same
+    /// receipt account. It can be created only once, so only one attempt can take effect.
     AccountWithMarker,
-    /// Like `Plain`, but nothing except its expiry excludes a transaction. So a transfer has only one valid
-    /// transaction at a time.
+    /// An account balance with neither nonces nor markers, as on Tron. Only expiry invalidates a
+    /// transaction, so a transfer may have only one valid transaction at a time.
     AccountWithExpiry,
-    /// As one balance for all of the wallet's addresses, with a node of ours. It makes each payment once, and
-    /// takes nothing for one that fails.
+    /// One balance for all of the wallet's addresses, on the institution's own Lightning node. The
+    /// node makes each payment at most once, and a failed payment costs nothing.
     NodeBalance,
 }
 
 impl FundsModel {
-    /// Whether a wallet's money is in UTXOs.
+    /// Whether wallets hold their funds as UTXOs.
     pub const fn has_utxos(self) -> bool {
         matches!(self, Self::Utxo)
     }
 
-    /// Whether each attempt of a transfer can cost its fee, because one that fails uses up nothing that the
-    /// next ones need.
+    /// Whether every attempt of a transfer can incur its own fee, because a failed attempt consumes
+    /// nothing that later ones need.
     pub const fn charges_each_attempt(self) -> bool {
         match self {
             Self::Utxo | Self::AccountWithNonce | Self::NodeBalance => false,
@@ -103,14 +112,15 @@ impl FundsModel {
     }
 }
 
-/// The signatures that a network accepts.
+/// The kind of signature that a network requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SignatureKind {
-    /// BIP 340 for a taproot output's key, or several cosigners' signatures under a script.
+    /// A BIP 340 Schnorr signature for a Taproot output key, or several cosigners' signatures under
+    /// a script.
     Taproot,
     /// One ECDSA signature on secp256k1.
     Ecdsa,
-    /// One Ed25519 signature (RFC 8032) for each address that takes part.
+    /// One Ed25519 signature (RFC 8032) for each address involved.
     Ed25519,
 }
 
@@ -132,6 +142,7 @@ macro_rules! public_names {
     };
 }
 
+/// Declares a [`Network`] constant for each row of the table, and [`Network::ALL`].
 macro_rules! networks {
     ($($(#[$doc:meta])* $constant:ident: $name:literal, $caip2:literal, $funds:ident, $assets:ident,
         $signs:ident, $costs:ident, $tested:ident, $block_ms:literal, $symbol:literal, $decimals:literal,
@@ -153,89 +164,110 @@ macro_rules! networks {
                 public_names: public_names!($($($public_name),*)?),
             } };)*
 
+            /// Every supported network, in table order.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$constant),*];
         }
     };
 }
 
-// A network of an existing family needs a row here, and for Bitcoin's or Cardano's family one in
-// `network.rs` of its directory in `chains`. One that moves another network's coins names that at the end. Never
-// change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
+// To add a network of an existing family, add a row here. The Bitcoin and Cardano families also
+// need one in their `network.rs` in `chains`. A network that uses another's native asset ends with
+// `of OTHER`. Never change a name, CAIP-2 ID, unit or number of decimals: the log depends on them.
 networks! {
-    // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
-    // => for mainnets: what users call the network and its coin, and a block explorer
+    // name, CAIP-2 ID, funds, assets, signs, costs, tested, block interval (ms), symbol, decimals,
+    // unit
+    // => mainnets only: display names of the network and its native asset, and the explorer URL
+    /// Bitcoin mainnet.
     BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, NativeOnly, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
+    /// A local Bitcoin regtest chain.
     BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
+    /// Litecoin mainnet.
     LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Utxo, NativeOnly, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
         => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
+    /// A local Litecoin regtest chain.
     LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Utxo, NativeOnly, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
-    /// The id names the first block that Bitcoin doesn't have.
+    /// Bitcoin Cash mainnet. Its CAIP-2 ID names the first block after the fork from Bitcoin.
     BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Utxo, NativeOnly, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
         => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
-    /// The id is the same as for Bitcoin's regtest, because both chains begin with the same block.
+    /// A local Bitcoin Cash regtest chain. It shares its genesis block, and so its CAIP-2 ID, with
+    /// Bitcoin's regtest.
     BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
+    /// Ethereum mainnet.
     ETHEREUM: "ethereum", "eip155:1", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 12_000, "ETH", 18, "wei"
         => "Ethereum", "Ether", "https://etherscan.io/tx/";
-    /// A development chain: anvil's and hardhat's default chain id.
+    /// A local EVM development chain, with the default chain ID of Anvil and Hardhat.
     ETHEREUM_DEV: "ethereum-dev", "eip155:31337", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 0, "ETH", 18, "wei";
+    /// Polygon PoS mainnet.
     POLYGON: "polygon", "eip155:137", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 2_000, "POL", 18, "wei"
         => "Polygon", "Polygon", "https://polygonscan.com/tx/";
+    /// BNB Smart Chain mainnet.
     BSC: "bsc", "eip155:56", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, "BNB", 18, "wei"
         => "BNB Chain", "BNB", "https://bscscan.com/tx/";
+    /// Arbitrum One.
     ARBITRUM: "arbitrum", "eip155:42161", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, "ETH", 18, "wei"
         => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
+    /// Optimism mainnet. A transaction can't cap its L1 data fee.
     OPTIMISM: "optimism", "eip155:10", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, "ETH", 18, "wei"
         => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
+    /// Solana mainnet.
     SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport"
         => "Solana", "Solana", "https://explorer.solana.com/tx/";
-    /// The public testnet.
+    /// Solana's public devnet.
     SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport";
+    /// Tron mainnet.
     TRON: "tron", "tron:728126428", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
         => "Tron", "Tron", "https://tronscan.org/#/transaction/";
-    /// A public testnet.
+    /// Tron's public Nile testnet.
     TRON_NILE: "tron-nile", "tron:3448148188", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun";
+    /// Cardano mainnet.
     CARDANO: "cardano", "cardano:1-764824073", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace"
         => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
-    /// The public testnet that is upgraded with the main one.
+    /// Cardano's public pre-production testnet, which is upgraded along with mainnet.
     CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace";
+    /// Starknet mainnet.
     STARKNET: "starknet", "starknet:SN_MAIN", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri"
         => "Starknet", "Starknet", "https://voyager.online/tx/";
-    /// The public testnet.
+    /// Starknet's public Sepolia testnet.
     STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri";
-    /// A development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are simpler.
+    /// A local development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are
+    /// simpler.
     STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
-    /// Its chain is the institution's own node, which numbers its payments like blocks. The id is that of the
-    /// chain under its channels.
+    /// Lightning on Bitcoin mainnet. The institution's own node stands in for the chain, and
+    /// numbers its payments like blocks. The ID's reference is that of the underlying chain.
     LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", NodeBalance, NativeOnly, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
+    /// Lightning on a Bitcoin regtest chain.
     LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", NodeBalance, NativeOnly, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
 }
 
+/// The error for parsing an unknown network name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("no network is called `{0}`: expected one of {names}", names = Network::names())]
 pub struct NetworkError(String);
 
 impl Network {
-    /// The name in events, requests and statements.
+    /// Returns the name used in events, API requests and approval messages, such as
+    /// `bitcoin-regtest`.
     pub const fn name(self) -> &'static str {
         self.row.name
     }
 
-    /// For example `eip155:137`.
+    /// Returns the CAIP-2 chain ID, such as `eip155:137`.
     pub const fn caip2(self) -> &'static str {
         self.row.caip2
     }
 
-    /// The first half of the CAIP-2 id, which names the family.
+    /// Returns the CAIP-2 namespace, such as `eip155`, which identifies the chain family.
     pub fn namespace(self) -> &'static str {
         self.row.caip2.split_once(':').map_or("", |(namespace, _)| namespace)
     }
 
-    /// The second half of the CAIP-2 id, for example an EVM chain id.
+    /// Returns the CAIP-2 reference, such as an EVM chain ID.
     pub fn reference(self) -> &'static str {
         self.row.caip2.split_once(':').map_or("", |(_, reference)| reference)
     }
 
+    /// Returns how the network represents funds.
     pub const fn funds(self) -> FundsModel {
         self.row.funds
     }
@@ -245,33 +277,37 @@ impl Network {
         matches!(self.row.assets, Assets::Tokens)
     }
 
-    /// Returns whether wallets can call functions of contracts.
+    /// Whether wallets can make contract calls, which only EVM networks support.
     pub fn has_calls(self) -> bool {
         self.namespace() == "eip155"
     }
 
+    /// Returns the kind of signature that the network requires.
     pub const fn signs(self) -> SignatureKind {
         self.row.signs
     }
 
-    /// Whether a transaction can limit what it costs.
+    /// Whether a transaction can cap its total fee.
     pub const fn caps_costs(self) -> bool {
         matches!(self.row.costs, Costs::Capped)
     }
 
-    /// Returns a warning if no test has ever met a real node of this network.
+    /// Returns a warning for users if Strongroom has never been tested against this network's real
+    /// node software.
     pub fn preview_warning(self) -> Option<String> {
         (self.row.tested == Tested::Preview).then(|| {
             format!("{self} is a preview: Strongroom was never tested with its real node, so try it with small amounts first")
         })
     }
 
-    /// The most that the chain can take for transactions that were authorized to cost this much.
+    /// Returns the most that the chain can charge for transactions with an `authorized` max fee.
+    /// Unbounded if the network has no fee cap.
     pub(crate) const fn highest_cost(self, authorized: Amount) -> Amount {
         if self.caps_costs() { authorized } else { Amount::new(u128::MAX) }
     }
 
-    /// About how many seconds this many further blocks take. `None` if the network has no usual speed.
+    /// Estimates how many seconds `blocks` more blocks take, rounded up. `None` if the network has
+    /// no regular block interval.
     pub const fn seconds_for(self, blocks: u64) -> Option<u64> {
         match self.row.block_ms {
             0 => None,
@@ -279,7 +315,8 @@ impl Network {
         }
     }
 
-    /// The asset in which fees are paid. Its network is another one if this one moves that one's coins.
+    /// Returns the asset in which fees are paid. For Lightning, it belongs to the underlying
+    /// Bitcoin network.
     pub const fn native_asset(self) -> Asset {
         Asset::native(match self.row.native_asset_of {
             Some(network) => network,
@@ -287,7 +324,8 @@ impl Network {
         })
     }
 
-    /// Whether its wallets are with a node of the institution's own, which asks to be paid by invoices.
+    /// Whether wallets are held on the institution's own Lightning node, which is paid through
+    /// invoices.
     pub const fn has_own_node(self) -> bool {
         matches!(self.row.funds, FundsModel::NodeBalance)
     }
@@ -297,22 +335,22 @@ impl Network {
         asset.network() == self.native_asset().network()
     }
 
-    /// `None` for testnets, and for those without a public chain.
+    /// Returns the display names, or `None` for testnets and networks without a public chain.
     pub const fn public_names(self) -> Option<PublicNames> {
         self.row.public_names
     }
 
-    /// The ticker of the native coins.
+    /// Returns the native asset's ticker symbol, such as `BTC`.
     pub const fn symbol(self) -> &'static str {
         self.row.symbol
     }
 
-    /// The name of the native coins' base unit.
+    /// Returns the name of the native asset's base unit, such as `satoshi`.
     pub const fn base_unit(self) -> &'static str {
         self.row.unit
     }
 
-    /// Base units per native coin, as a power of ten.
+    /// Returns the native asset's decimals: one whole unit is `10^decimals` base units.
     pub const fn decimals(self) -> u8 {
         self.row.decimals
     }

@@ -1,14 +1,17 @@
-//! The number of an NFT in its collection (ERC-721, ERC-1155). It has up to 256 bits, more than any
-//! integer type of Rust, and humans read it in decimal.
+//! The token ID of an NFT within its collection (ERC-721, ERC-1155).
+//!
+//! It is a 256-bit integer, wider than any of Rust's, so this module implements the decimal parsing
+//! and formatting by hand.
 
 use std::fmt;
 
-/// An item's number in its contract, with the most significant byte first.
+/// An NFT's token ID within its contract, as a big-endian 256-bit integer. Formatted in decimal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NftId(pub [u8; 32]);
 
 impl NftId {
-    /// Reads decimal digits. A number has one spelling, so no other digit follows a zero at the beginning.
+    /// Parses a canonical decimal number. Returns `None` for leading zeros, non-digits, or more
+    /// than 256 bits.
     pub(crate) fn read(text: &str) -> Option<Self> {
         if text.is_empty() || (text.starts_with('0') && text != "0") {
             return None;
@@ -16,7 +19,7 @@ impl NftId {
         let mut number = [0_u8; 32];
         for digit in text.bytes() {
             let mut carry = digit.checked_sub(b'0').filter(|digit| *digit < 10)?;
-            // Ten times the number so far, plus the digit.
+            // number = number * 10 + digit
             for byte in number.iter_mut().rev() {
                 let product = u16::from(*byte).saturating_mul(10).saturating_add(u16::from(carry));
                 [carry, *byte] = product.to_be_bytes();
@@ -28,7 +31,7 @@ impl NftId {
         Some(Self(number))
     }
 
-    /// Returns the number of bits from the highest one that is set.
+    /// Returns the number of significant bits: 0 for zero.
     pub(crate) fn bits(self) -> u32 {
         let mut bytes = self.0.into_iter().skip_while(|byte| *byte == 0);
         let highest_bits =

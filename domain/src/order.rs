@@ -1,6 +1,9 @@
-//! Orders of the institution's accounting system: withdrawals and book transfers that have a reference. The id of an order's
-//! transfer or proposal follows from its reference and its day. Readers of the log refuse an id that was used, so an
-//! order takes effect only once, however often the server requests it.
+//! Idempotency for *orders*: withdrawals and book transfers that carry a `reference`, the external
+//! ID from the institution's accounting system.
+//!
+//! The ID of an order's transfer or proposal is derived from its reference and its order date.
+//! Every reader of the log refuses an ID that was already used, so an order takes effect at most
+//! once, however often the server submits it. [`crate::decide`] runs these checks first.
 
 use crate::{
     AccountId, Command, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
@@ -13,30 +16,33 @@ use std::{fmt, str::FromStr};
 
 const MICROS_PER_DAY: u64 = 86_400_000_000;
 
-/// A day in UTC, such as `2026-12-21`. It is counted from 1970.
+/// A calendar date in UTC, such as `2026-12-21`, stored as days since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Date(u64);
 
+/// The error for parsing a string that is not a valid `YYYY-MM-DD` date.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("not a day: expected the form 2026-12-21, from 1970 to 9999")]
 pub struct DateError;
 
 impl Date {
-    /// The day that contains this time.
+    /// Returns the UTC date on which `time` falls.
     pub const fn from_timestamp(time: Timestamp) -> Self {
         Self(time.micros() / MICROS_PER_DAY)
     }
 
-    /// The day's first moment.
+    /// Returns midnight UTC at the start of this date.
     pub const fn start(self) -> Timestamp {
         Timestamp::from_micros(self.0.saturating_mul(MICROS_PER_DAY))
     }
 
+    /// Returns the date `days` later, saturating on overflow.
     #[must_use]
     pub const fn plus(self, days: u64) -> Self {
         Self(self.0.saturating_add(days))
     }
 
+    /// Returns the date `days` earlier, saturating at 1970-01-01.
     #[must_use]
     pub const fn minus(self, days: u64) -> Self {
         Self(self.0.saturating_sub(days))
@@ -60,8 +66,10 @@ impl FromStr for Date {
 as_text!(Date);
 
 impl TransferId {
-    /// The transfer that pays an order. It depends on the account too, so that a caller who acts for one client can't
-    /// use up the references of others.
+    /// Derives the ID of the transfer that pays an order placed on the date `ordered`.
+    ///
+    /// The ID also depends on the account, so that a caller acting for one client can't use up
+    /// another client's references.
     #[must_use]
     pub fn ordered(account: AccountId, reference: &Label, ordered: Date) -> Self {
         let parts = [&*account.to_string(), &reference.to_string(), &ordered.to_string()];
@@ -70,7 +78,7 @@ impl TransferId {
 }
 
 impl ProposalId {
-    /// The proposal that asks for a book transfer.
+    /// Derives the ID of the proposal for a book transfer order placed on the date `ordered`.
     #[must_use]
     pub fn ordered(reference: &Label, ordered: Date) -> Self {
         let parts = [&*reference.to_string(), &ordered.to_string()];
@@ -79,22 +87,26 @@ impl ProposalId {
 }
 
 impl Intent {
-    /// The day of its order. `None` if it has no reference.
+    /// Returns the order date, which the transfer's ID encodes, or `None` if the intent has no
+    /// reference.
     pub fn ordered(&self) -> Option<Date> {
         self.reference.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
     }
 }
 
 impl Subject {
-    /// The id that its proposal must have. `None` if the server chooses one.
+    /// Returns the ID that a proposal with this subject must have. Only book transfers have one;
+    /// for other subjects the server chooses.
     pub fn proposal_id(&self) -> Option<ProposalId> {
         let Self::BookTransfer(book_transfer) = self else { return None };
         Some(ProposalId::ordered(&book_transfer.reference, book_transfer.ordered))
     }
 }
 
-/// Refuses an order that was requested before. This comes before all other rules, because the first request may have
-/// used up the balance or the invoice, and with such a reason the caller would believe that nothing was paid.
+/// Refuses an order that was already submitted.
+///
+/// This must run before all other rules. The first request may have used up the balance or the
+/// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
     let earlier = if let Command::RequestTransfer { intent, .. } = command
         && intent.reference.is_some()
@@ -111,7 +123,8 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
     ErrorCode::IdTaken.refuse(format!("{earlier} has used this reference: see what became of it"))
 }
 
-/// Refuses a payment whose id doesn't follow from its reference, or that has the id of an order without being one.
+/// Checks that an order's transfer ID is derived from its reference, and that any other withdrawal
+/// does not use a derived ID.
 pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
     let order = intent.reference.as_ref().zip(intent.ordered());
     let expected =
@@ -119,7 +132,8 @@ pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
     check_id(intent.transfer.0, expected.map(|id| id.0))
 }
 
-/// Refuses a proposal whose id doesn't fit in the same way. `expected` is the id that follows from its reference, if it has one.
+/// Like [`check_transfer_id`], for a proposal. `expected` is the ID derived from its reference, if
+/// it has one.
 pub(crate) fn check_proposal_id(
     id: ProposalId,
     expected: Option<ProposalId>,

@@ -1,8 +1,14 @@
-//! The messages between the server and a signer. No message asks for a signature over bytes, a
-//! digest or a text: a request names a transfer or a key, and the signer finds everything else in
-//! the log.
+//! The request and response messages between the server and a signer.
 //!
-//! The event `signer.offline-session-completed` contains requests and responses, so their stored form is frozen like that of events.
+//! Signers don't trust the server, so no request asks for a signature over caller-supplied bytes,
+//! digests or text. A request names a transfer or a key, and the signer derives everything else
+//! from its own verified copy of the log.
+//!
+//! An *attempt* is one transaction of a transfer. A *witness* cosigns checkpoints of the log so
+//! that a fork can be detected; connected signers are witnesses.
+//!
+//! The event `signer.offline-session-completed` embeds requests and responses, so their serialized
+//! form is frozen like that of events.
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId, approval_message,
@@ -11,229 +17,261 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What the server asks of a signer.
+/// A request from the server to a signer.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "request", deny_unknown_fields)]
 pub enum SignerRequest {
-    /// Asks which signer this is, and how far it has read the log.
+    /// Requests the signer's identity and its position in the log.
     Status,
-    /// Sends further entries of the log.
+    /// Appends entries to the signer's copy of the log.
     Extend {
-        /// In order, without gaps.
+        /// The entries, in order and without gaps.
         entries: Vec<LogEntry>,
-        /// The server's signature for the last of them. Media for offline signers have none.
+        /// The server's signature over the last entry. Absent on media for air-gapped signers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signed_head: Option<SignedHead>,
     },
-    /// Asks for the entries after this position, for a log that has lost them. The response is [`SignerResponse::Entries`].
+    /// Requests the entries after position `after`, to restore a server that has lost them. The
+    /// response is [`SignerResponse::Entries`].
     Read { after: u64 },
-    /// Asks the signer to generate an approved key in its HSM or in Vault. The
-    /// response is [`SignerResponse::Confirmed`].
+    /// Generates an approved key in the signer's HSM or in Vault. The response is
+    /// [`SignerResponse::Confirmed`].
     BeginCeremony { key: KeyId },
-    /// Asks for an abstention: the signer's promise that it has signed no payment of the transfer,
-    /// and never will.
+    /// Requests an abstention: the signer's promise that it has signed no payment for this
+    /// transfer, and never will.
     Abstain { transfer: TransferId },
-    /// Asks for complete signatures from a key that the signer holds whole. First the signer checks
-    /// the attempt, and records it in the signing history.
+    /// Requests complete signatures from a key that this signer holds alone. The signer first
+    /// verifies the attempt and records it in its signing history.
     SignAlone { transfer: TransferId, attempt: u32 },
-    /// Asks whether the signer can use its key or share again, after it could not. The signer tries
-    /// it, and sends no signature.
+    /// Checks whether the signer can use its key or share again after a failure. The signer tests
+    /// it, but returns no signature.
     Probe { key: KeyId },
-    /// Asks for the signer's part in one round of a threshold protocol.
+    /// Runs the signer's part in one round of a threshold protocol.
     Step {
+        /// What the protocol session is for.
         work: SessionPurpose,
-        /// For an attempt or a proof: 16 random bytes that were never used for it before. Empty for
-        /// a ceremony or a change of shares, which the key and its epoch identify.
+        /// The session id. For an attempt or a proof, 16 random bytes that were never used for it
+        /// before. Empty for a ceremony or share change, which the key and its epoch identify.
         session: Bytes,
-        /// Counted from 1.
+        /// The round number, starting at 1.
         round: u16,
-        /// The broadcasts of all signers of the session in the round before, including this
-        /// signer's. In round 1 of a proof, they say which signers take part. Empty for a ceremony,
-        /// whose broadcasts are in the log.
+        /// The previous round's broadcasts from all signers in the session, including this one. In
+        /// round 1 of a proof, they identify the participants. Empty for a ceremony, whose
+        /// broadcasts are in the log.
         broadcasts: Vec<SignerBroadcast>,
-        /// Private messages to this signer from the round before.
+        /// The previous round's private messages to this signer.
         private_messages: Vec<PrivateMessage>,
     },
-    /// Asks the signer to cosign a checkpoint of the log (C2SP tlog-cosignature).
+    /// Requests a cosignature on a checkpoint of the log (C2SP tlog-cosignature).
     Cosign {
-        /// The size at which the proof begins: that of the checkpoint that this signer cosigned
-        /// last, or 0.
+        /// The tree size at which the proof starts: that of the last checkpoint that this signer
+        /// cosigned, or 0.
         old: u64,
         /// The consistency proof from `old` to the checkpoint (RFC 6962 §2.1.2).
         proof: Vec<Digest>,
-        /// A signed note.
+        /// The checkpoint, as a signed note.
         checkpoint: String,
     },
-    /// Sends a checkpoint that more than half of the witnesses have cosigned. For each request that
-    /// uses a key, the signer checks whether these are enough for that key, and recent enough.
+    /// Delivers a checkpoint that a majority of witnesses have cosigned. Whenever a request uses a
+    /// key, the signer checks that these cosignatures are sufficient for that key, and recent
+    /// enough.
     Checkpoint {
-        /// A signed note.
+        /// The cosigned checkpoint, as a signed note.
         checkpoint: String,
     },
 }
 
-/// What the rounds of a protocol are for.
+/// The purpose of a threshold protocol session.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum SessionPurpose {
-    /// Generates a key.
+    /// Generates a key (DKG).
     Ceremony { key: KeyId },
-    /// Changes the shares of a key.
+    /// Refreshes or reshares a key.
     Change {
         key: KeyId,
-        /// Of the new shares.
+        /// The epoch (generation) of the new shares.
         epoch: u32,
     },
-    /// Shows that a key can sign.
+    /// Signs a proof of possession, which shows that the key can sign.
     Proof {
         key: KeyId,
-        /// Of the shares that sign.
+        /// The epoch (generation) of the shares that sign.
         epoch: u32,
     },
-    /// Signs for what a key's wallet holds, in a proof of reserves.
+    /// Signs for the funds of the key's wallet in a proof of reserves.
     Reserves {
         key: KeyId,
-        /// Of the proof of reserves.
+        /// The number of the proof of reserves. Unrelated to share epochs.
         epoch: u32,
     },
     /// Signs an attempt of a transfer.
     Attempt { transfer: TransferId, attempt: u32 },
 }
 
-/// A signer's broadcast to the others.
+/// A protocol message from one signer to all others in the session.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignerBroadcast {
+    /// The sender.
     pub signer: SignerId,
+    /// The encoded message, whose format depends on the protocol and round.
     pub message: Bytes,
 }
 
-/// An entry and its payload, byte for byte as stored. Both are lines of JSON.
+/// A log entry and its payload, byte for byte as stored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogEntry {
+    /// The entry, as a line of JSON.
     pub entry: String,
+    /// The command and events, as a line of JSON.
     pub payload: String,
 }
 
-/// The server's signature for an entry of its log. A signer keeps the newest one. With it the signer proves to a server
-/// that the log had this entry, so it can't make one up.
+/// The server's signature over an entry of its log.
+///
+/// A signer keeps the latest one to prove to a server that the log contained this entry. A signer
+/// therefore can't fabricate entries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedHead {
-    /// The number at the end of the log's name, which grows whenever the log gets a new name.
+    /// The number at the end of the log's name (its checkpoint origin), which increases whenever
+    /// the log is renamed.
     pub name_number: u32,
+    /// The position and leaf hash of the signed entry.
     pub head: Head,
-    /// Ed25519 of the log's key over [`approval_message::head`].
+    /// The log key's Ed25519 signature over [`approval_message::head`].
     pub signature: Bytes,
 }
 
 impl SignedHead {
-    /// Whether the governance configuration's log key signed this under the log's present name or a later one. An earlier name doesn't
-    /// count, because its entries may have been given up, or its key stolen.
+    /// Returns whether the log key in `governance` signed this under the log's current name or a
+    /// later one.
+    ///
+    /// An earlier name doesn't count, because its entries may have been rolled back or its key
+    /// compromised.
     pub fn counts_for(&self, governance: &ActiveGovernance) -> bool {
         self.name_number >= governance.rollbacks
             && self.is_signed_by(governance.log, &governance.log_key)
     }
 
+    /// Returns whether the signature is valid for this log and key, under any name.
     pub fn is_signed_by(&self, log: LogId, log_key: &Bytes) -> bool {
         let text = approval_message::head(log, self.name_number, self.head);
         approval_message::verify(log_key, &text, &self.signature)
     }
 }
 
-/// An encrypted message from one signer to another, which the server carries.
+/// An encrypted message from one signer to another, relayed by the server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PrivateMessage {
+    /// The signer that encrypted the message.
     pub sender: SignerId,
+    /// The only signer that can decrypt it.
     pub receiver: SignerId,
+    /// The encrypted protocol message.
     pub ciphertext: Bytes,
 }
 
+/// A signer's response to a [`SignerRequest`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "response", deny_unknown_fields)]
 pub enum SignerResponse {
-    /// Responds to [`SignerRequest::Status`] and [`SignerRequest::Extend`].
+    /// The response to [`SignerRequest::Status`] and [`SignerRequest::Extend`].
     Status {
+        /// The responding signer.
         signer: SignerId,
-        /// The leaf hash of entry 1, which the signer's operator pinned.
+        /// The genesis hash (the leaf hash of entry 1) that the signer's operator pinned.
         genesis: Option<Digest>,
         /// The last entry that the signer has verified.
         head: Head,
-        /// The newest signature of the server for one of these entries.
+        /// The server's latest signature over one of the verified entries.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signed_head: Option<SignedHead>,
-        /// By the signer's clock.
+        /// The current time by the signer's clock.
         now: Timestamp,
-        /// The version of the signer's program. It is only shown to users.
+        /// The version of the signer binary, for display only.
         version: String,
-        /// The newest protocol version of the log that this program knows.
+        /// The latest protocol version of the log that the signer supports.
         protocol_version: u32,
-        /// The free space on the disk of the signer's directory. `None` if the system doesn't say.
+        /// The free disk space in the signer's directory. `None` if the operating system doesn't
+        /// report it.
         free_bytes: Option<u64>,
-        /// Only in the response to [`SignerRequest::Status`], once the signer has read the log's first entry.
+        /// The signer's signed build report. Present only in the response to
+        /// [`SignerRequest::Status`], once the signer has read the genesis entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         report: Option<Box<crate::signer::BuildReport>>,
     },
-    /// Responds to [`SignerRequest::Read`].
+    /// The response to [`SignerRequest::Read`].
     Entries {
-        /// In order, as many as fit into one message. Empty at the end of the signer's copy.
+        /// As many entries as fit into one message, in order. Empty at the end of the signer's
+        /// copy.
         entries: Vec<LogEntry>,
     },
     /// The signer has generated its part of the key.
     Confirmed {
+        /// The signer's signed confirmation, for the server to record in the log.
         confirmed: Confirmed,
     },
-    /// The signer has recorded durably that it abstains.
+    /// The signer has durably recorded its abstention.
     Abstained {
-        /// Ed25519 of its identity key over [`crate::approval_message::abstention`].
+        /// The identity key's Ed25519 signature over [`crate::approval_message::abstention`].
         signature: Bytes,
     },
-    /// Responds to [`SignerRequest::Step`], unless this was the last round of a ceremony.
+    /// The response to [`SignerRequest::Step`], except in the last round of a ceremony.
     Stepped {
-        /// For all signers. The server records it in the log if it belongs to a ceremony. In the
-        /// last round of a signing session, it contains the partial signatures, which the server
-        /// combines.
+        /// The broadcast to all signers. The server records it in the log if it belongs to a
+        /// ceremony. In the last round of a signing session, it contains the partial signatures,
+        /// which the server aggregates.
         message: Bytes,
-        /// Private messages to single signers.
+        /// Encrypted messages to individual signers.
         private_messages: Vec<PrivateMessage>,
     },
-    /// The signer has stored its share of the new epoch durably.
+    /// The signer has durably stored its share for the new epoch.
     EpochConfirmed {
+        /// The signer's signed confirmation, for the server to record in the log.
         confirmed: EpochConfirmed,
     },
+    /// The response to [`SignerRequest::SignAlone`].
     Signatures {
-        /// One for each input. With ECDSA it has 64 bytes, `r ‖ s`, low s. With Ed25519 it is as in RFC 8032.
+        /// One signature per input: 64 bytes `r ‖ s` with low s for ECDSA, or as in RFC 8032 for
+        /// Ed25519.
         signatures: Vec<Bytes>,
     },
-    /// Responds to [`SignerRequest::Probe`]: the signer can use the key.
+    /// The response to [`SignerRequest::Probe`] if the signer can use the key.
     Usable,
-    /// The signer has cosigned, and has recorded that durably.
+    /// The signer has cosigned the checkpoint, and has durably recorded doing so.
     Cosigned {
-        /// One line of a signed note, with its line feed.
+        /// The signature line of a signed note, including its line feed.
         signature: String,
     },
-    /// `old` in the request is not the size that the signer cosigned last.
+    /// The request's `old` isn't the tree size that the signer last cosigned.
     WitnessConflict {
-        /// The size that it cosigned last.
+        /// The tree size that the signer last cosigned.
         size: u64,
     },
-    /// The signer accepts the checkpoint.
+    /// The signer accepted the checkpoint.
     Witnessed {
-        /// How many entries of the signer's log more than half of the witnesses cover now.
+        /// The number of entries in the signer's log that a majority of witnesses has now cosigned.
         size: u64,
     },
+    /// The request violates one of the signer's checks.
     Refused(Refusal),
-    /// The signer can't do this now, for example because its HSM is missing or a file can't be
-    /// written. It has signed nothing.
+    /// The signer is temporarily unable to serve the request, for example because its HSM is
+    /// missing or a file can't be written. It has signed nothing.
     Unavailable {
+        /// A human-readable explanation.
         reason: String,
     },
-    /// The signer's own data is corrupt, or it saw the protocol abort. Don't repeat the request.
+    /// The signer's own data is corrupt, or the protocol aborted. The request must not be retried.
     Corrupt {
+        /// A human-readable explanation.
         reason: String,
-        /// The signer that has provably cheated, if the protocol can tell.
+        /// The signer that provably misbehaved, if the protocol supports identifiable abort.
         culprit: Option<SignerId>,
     },
 }

@@ -1,4 +1,8 @@
-//! An entry of the log, decoded: a command, and the events by which the rules decided it.
+//! Decoded log entries: a command together with the events that it produced.
+//!
+//! An entry's payload is a JSON array of the command followed by one `[stream, type, fields]` array
+//! per event. The encoding is canonical: decoding rejects any payload that doesn't re-encode to the
+//! same bytes.
 
 use crate::{
     Command, DecodeError, Event, Stream,
@@ -6,58 +10,78 @@ use crate::{
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
+/// A decoded entry of the event log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordedEntry {
+    /// The entry's position and leaf hash.
     pub head: Head,
-    /// When the server decided the command, by its clock.
+    /// The time at which the server decided the command, by its own clock.
     pub time: Timestamp,
+    /// The command that was decided.
     pub command: Command,
-    /// At least one. All of them happened together.
+    /// The resulting events, each with its stream. There is at least one, and they apply
+    /// atomically.
     pub events: Vec<(Stream, Event)>,
 }
 
-/// One event of an entry.
+/// One event with the context of its entry.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordedEvent<'a> {
-    /// The entry that has the event.
+    /// The position and leaf hash of the entry that contains the event.
     pub head: Head,
-    /// The entry's date.
+    /// The entry's timestamp.
     pub time: Timestamp,
-    /// The event's place in the entry, counted from 1.
+    /// The event's index within the entry, starting at 1.
     pub number: usize,
+    /// The stream that the event belongs to.
     pub stream: Stream,
+    /// The decoded event.
     pub event: &'a Event,
 }
 
-/// An entry that this build can't read. The log is corrupt, unless a newer build wrote the entry.
+/// An entry that this build can't decode. Either a newer build wrote it, or the log is corrupt.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("entry {position} can't be read: {reason}")]
 pub struct UnreadableEntry {
+    /// The entry's position in the log.
     pub position: Position,
+    /// The cause of the failure.
     pub reason: Unreadable,
 }
 
-/// The reason why an entry can't be read.
+/// The reason why an entry can't be decoded.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unreadable {
+    /// The payload can't be split into its elements.
     #[error(transparent)]
     Payload(#[from] PayloadError),
+    /// The command can't be deserialized.
     #[error("the command does not fit its type: {0}")]
     Command(String),
+    /// The event with this number (starting at 1) isn't a `[stream, type, fields]` array.
     #[error("event {number} is not a stream, a type and fields")]
     Shape { number: usize },
+    /// An event has an unknown type or invalid fields.
     #[error(transparent)]
     Event(#[from] DecodeError),
+    /// The entry requires a protocol version that this build doesn't support.
     #[error(transparent)]
     ProtocolVersion(#[from] UnknownProtocolVersion),
-    /// This build can read the payload, but would write it differently. Then one decision could have two hashes.
+    /// The payload decodes, but isn't in canonical form. Accepting it would let one decision have
+    /// two hashes.
     #[error("the payload is not written as this build writes it")]
     Spelling,
 }
 
 impl RecordedEntry {
-    /// Decodes the payload of an entry. The caller has verified the entry, the payload and `leaf`
-    /// with `ledger`.
+    /// Decodes an entry's payload. The caller must already have verified `entry`, `leaf` and
+    /// `payload` with [`strongroom_eventlog`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the payload is malformed or not canonical, or needs a newer build. See
+    /// [`Unreadable`].
     pub fn read(
         entry: &EntryRef<'_>,
         leaf: Digest,
@@ -69,14 +93,23 @@ impl RecordedEntry {
         Ok(Self { head: Head { position, leaf }, time: entry.time, command, events })
     }
 
-    /// Reads only the stream of each event in a payload, which is much faster than [`Self::read`].
+    /// Decodes only the stream of each event in a payload, which is much faster than
+    /// [`Self::read`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the payload or the outer structure of an event is malformed.
     pub fn streams(payload: &[u8]) -> Result<Vec<Stream>, Unreadable> {
         let payload = Payload::parse(payload)?;
         let events = payload.elements().iter().skip(1).zip(1..);
         events.map(|(element, number)| Ok(split_event(element, number)?.stream)).collect()
     }
 
-    /// The payload of an entry: JSON without white space.
+    /// Encodes a command and its events as a canonical payload: JSON without whitespace.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the command or an event can't be serialized.
     pub fn payload(
         command: &Command,
         events: &[(Stream, Event)],
@@ -84,7 +117,8 @@ impl RecordedEntry {
         let mut payload = b"[".to_vec();
         serde_json::to_writer(&mut payload, command)?;
         for (stream, event) in events {
-            // Names of streams and types contain nothing that JSON escapes, so they are written as they are.
+            // Stream and type names contain no characters that JSON escapes, so they are written
+            // verbatim.
             payload.extend(format!(",[\"{stream}\",\"{}\",", event.kind()).bytes());
             payload.extend(event.encode()?);
             payload.push(b']');
@@ -93,7 +127,7 @@ impl RecordedEntry {
         Ok(payload)
     }
 
-    /// Each event with its place in the log, in order.
+    /// Returns the entry's events in order, each with its position in the log.
     pub fn each(&self) -> impl Iterator<Item = RecordedEvent<'_>> {
         let head = self.head;
         let time = self.time;
@@ -138,7 +172,8 @@ struct EventParts<'a> {
 fn split_event(element: &[u8], number: usize) -> Result<EventParts<'_>, Unreadable> {
     let malformed = || Unreadable::Shape { number };
     let content = element.strip_prefix(b"[").and_then(|rest| rest.strip_suffix(b"]"));
-    // Names of streams and types contain no comma, so the fields needn't be searched for one.
+    // Stream and type names contain no commas, so splitting at the first two avoids scanning the
+    // fields.
     let mut parts = content.ok_or_else(malformed)?.splitn(3, |byte| *byte == b',');
     let (Some(stream), Some(kind), Some(fields)) = (parts.next(), parts.next(), parts.next())
     else {

@@ -1,35 +1,44 @@
-//! Refusals, each with the rule that refuses. The caller must change something. The system itself works
-//! as it should.
+//! Refusals and their error codes.
+//!
+//! A [`Refusal`] means that a command or signer request violates a business rule. The system is
+//! working as intended, and the caller has to change something. This distinguishes it from the
+//! other kinds of failure: a conflict, an unavailable dependency, or corrupt data.
 
 use crate::{TextError, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
+/// The rejection of a command or signer request because it violates a business rule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[serde(deny_unknown_fields)]
 #[error("{code}: {reason}")]
 pub struct Refusal {
+    /// The stable, machine-readable cause.
     pub code: ErrorCode,
-    /// What was wrong and what would be right, for humans to read. Never contains a secret.
+    /// A human-readable explanation of what was wrong and how to correct it. Never contains a
+    /// secret.
     pub reason: String,
 }
 
 impl Refusal {
+    /// Creates a refusal from a code and a human-readable reason.
     pub fn new(code: ErrorCode, reason: impl Into<String>) -> Self {
         Self { code, reason: reason.into() }
     }
 }
 
+/// Generates [`ErrorCode`] from a list of variants and their stable ids.
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $variant:ident = $id:literal,)*) => {
-        /// Every rule that can refuse a command or an order.
+        /// The machine-readable cause of a [`Refusal`].
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum ErrorCode { $($(#[$doc])* $variant,)* }
 
         impl ErrorCode {
+            /// Every error code.
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
-            /// The rule's stable name in events, problem documents and signers' responses.
+            /// Returns the stable id used in events, API problem documents and signer responses.
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$variant => $id,)* }
             }
@@ -38,64 +47,64 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    /// The governance configuration contradicts itself, or contains something invalid.
+    /// The governance configuration is inconsistent or contains an invalid value.
     GovernanceInvalid = "governance-invalid",
-    /// The log already has a governance configuration, or has none yet.
+    /// The log is already initialized, or isn't initialized yet.
     GovernanceState = "governance-state",
-    /// An initial approver's signature is missing or wrong.
+    /// An initial approver's signature is missing or invalid.
     GovernanceSignature = "governance-signature",
-    /// The rollback certificate doesn't let the log continue from here.
+    /// The rollback certificate doesn't authorize continuing the log from this entry.
     LogRollback = "log-rollback",
-    /// The command would record more than fits into an entry.
+    /// The command's events would exceed the size limit of an entry.
     EntrySize = "entry-size",
-    /// The user is unknown or lacks the role.
+    /// The user is unknown or lacks the required role.
     RoleMissing = "role-missing",
     /// The policy is malformed, or doesn't have the next version.
     PolicyInvalid = "policy-invalid",
-    /// A rule of the policy in force refuses. The reason begins with that rule's id.
+    /// A rule of the policy in force denies the request. The reason begins with the rule's id.
     Policy = "policy",
     /// The destination is not on the allowlist.
     DestinationAllowlist = "destination-allowlist",
-    /// The amount is above every tier of its asset.
+    /// The amount exceeds the highest approval tier for its asset.
     AmountTier = "amount-tier",
-    /// A fee is above its max fee, or the max fee is above the policy's.
+    /// A fee exceeds the transfer's max fee, or the max fee exceeds the policy's limit.
     MaxFee = "max-fee",
     /// The amount is zero, too large, or not the approved one.
     AmountInvalid = "amount-invalid",
-    /// One user can't have these roles together.
+    /// Separation of duties forbids one user from holding these roles together.
     RoleSeparation = "role-separation",
     /// The change would remove the last administrator.
     LastAdministrator = "last-administrator",
-    /// Too few users could give the approvals that a quorum needs.
+    /// Too few users would be eligible to reach a quorum.
     QuorumUnmeetable = "quorum-unmeetable",
-    /// The policy could be changed with fewer approvals than its own rules ask for.
+    /// The policy could be changed with fewer approvals than its own rules require.
     GovernanceTooWeak = "governance-too-weak",
-    /// The change of users, service accounts or quorums would change nothing, or names somebody
-    /// unknown.
+    /// The change to users, service accounts or quorums has no effect, or refers to an unknown user
+    /// or service account.
     UserChange = "users-change",
-    /// The log has this protocol version or a later one already, or a program is too old for it.
+    /// The log is already at this protocol version or a later one, or a binary is too old for it.
     ProtocolVersion = "protocol-version",
-    /// An approved policy still waits for its delay, or an officer vetoed it.
+    /// An approved policy is still in its time lock, or a security officer vetoed it.
     PolicyDelay = "policy-delay",
-    /// An officer alone can only put a stricter policy in force, and this one is not.
+    /// A single security officer can only tighten the policy, and this change isn't a tightening.
     PolicyTightens = "policy-tightens",
     /// The initiator of a proposal can't approve it.
     MakerChecker = "maker-checker",
-    /// The user is not in the group that decides this.
+    /// The user is not in any of the proposal's approver groups.
     ApproverNotInGroup = "approver-not-in-group",
     /// The approver has already voted.
     AlreadyVoted = "already-voted",
-    /// The key is not one of the approver's.
+    /// The approval key doesn't belong to the approver.
     ApprovalKeyUnknown = "approval-key-unknown",
-    /// The key to enroll for approvals is malformed, or enrolled already.
+    /// The approval key to enroll is malformed or already enrolled.
     ApprovalKeyInvalid = "approval-key-invalid",
-    /// The signature doesn't fit the statement.
+    /// The signature doesn't match the approval message.
     ApprovalSignature = "approval-signature",
     /// The proposal is not open, or does not exist.
     ProposalNotOpen = "proposal-not-open",
-    /// The command is not for this kind of proposal.
+    /// The command doesn't apply to this kind of proposal.
     ProposalKind = "proposal-kind",
-    /// The proposal has expired, or would expire too late.
+    /// The proposal has expired, or its expiry time doesn't allow this.
     ProposalExpiry = "proposal-expiry",
     /// Only the initiator may do this.
     NotTheInitiator = "not-the-initiator",
@@ -103,180 +112,197 @@ error_codes! {
     AccountState = "account-state",
     /// The account's available balance is too low.
     AccountOverdraw = "account-overdraw",
-    /// A reorg took back what the account had already spent. That must be covered first.
+    /// The account is overdrawn because a reorg reverted funds that it had spent. The overdraft
+    /// must be repaid first.
     AccountOverdraft = "account-overdraft",
-    /// The account has money that its client doesn't get. It can only go where compliance officers said.
+    /// The account's funds are withheld from its client, and can go only to the address that
+    /// compliance officers set.
     AccountRestricted = "account-restricted",
     /// The policy doesn't admit the token, or has closed it.
     TokenUnknown = "token-unknown",
-    /// The account that should pay the network's fee can't, or belongs to somebody else.
+    /// The fee account can't pay the network fee, or belongs to another client.
     FeeAccount = "fee-account",
-    /// There is no such hold, it exists already, or it is too small.
+    /// The hold doesn't exist, already exists, or is too small.
     HoldState = "hold-state",
     /// The wallet doesn't exist, exists already, or is of another kind.
     WalletState = "wallet-state",
-    /// The participants of the wallet's key don't allow so cold a tier.
+    /// The wallet's tier isn't possible with its key's participants, its network or its max balance
+    /// rule.
     WalletTier = "wallet-tier",
-    /// The wallet's key can have only one address.
+    /// The wallet's key supports only one address.
     WalletSingleAddress = "wallet-single-address",
-    /// A UTXO or account nonce is not free.
+    /// A UTXO or account nonce is not available.
     WalletReserved = "wallet-reserved",
-    /// The wallet's own funds are too low.
+    /// The wallet has insufficient funds.
     WalletFunds = "wallet-funds",
-    /// The address is known already, or not the next one.
+    /// The address is already known, or isn't the next one to derive.
     AddressState = "address-state",
     /// The transfer's state doesn't allow this.
     TransferState = "transfer-state",
     /// The attempt is not the next one, or not the current one.
     AttemptState = "attempt-state",
-    /// A signer that an attempt named has not abstained, so a signature may exist.
+    /// A signer named in an attempt has not abstained (promised never to sign), so a signature may
+    /// exist.
     TransferAbstentions = "transfer-abstentions",
-    /// Later transactions wait for the transfer's account nonce.
+    /// Later transactions depend on the transfer's account nonce, so this would leave a nonce gap.
     NonceGap = "nonce-gap",
-    /// The account must first spend what a cancellation gave back to it, from the same wallet and
-    /// outputs.
+    /// The account must first spend the funds that a cancellation returned to it, from the same
+    /// wallet and outputs.
     Cancellation = "cancellation",
-    /// The amount is so small that nodes would not relay the payment.
+    /// The amount is below the dust limit, so nodes would not relay the transaction.
     AmountDust = "amount-dust",
-    /// The destination is a contract that rejects the payment, which would only cost its fee.
+    /// The destination is a contract that rejects the payment, so sending it would only waste the
+    /// fee.
     DestinationRejects = "destination-rejects",
-    /// The values, the asset or the client don't fit the function that is called.
+    /// The arguments, asset or client don't match the contract function being called.
     CallInvalid = "call-invalid",
-    /// The invoice has expired, is being paid already, or isn't what the transfer pays.
+    /// The invoice has expired, is already being paid, or doesn't match the transfer.
     PaymentRequest = "payment-request",
-    /// The id doesn't follow from the reference and the day of the order.
+    /// The id isn't derived from the order's external ID and date.
     Reference = "reference",
-    /// The book transfer's two sides differ, it names too many accounts, or the policy lets nobody approve it.
+    /// The book transfer doesn't balance or names too many accounts, or the policy disables book
+    /// transfers.
     BookTransferInvalid = "book-transfer-invalid",
     /// The deposit's state doesn't allow this.
     DepositState = "deposit-state",
     /// The key's state doesn't allow this.
     KeyState = "key-state",
-    /// The key has not yet shown that it can sign.
+    /// The key has no proof of possession yet.
     KeyUnproven = "key-unproven",
-    /// The backup of a share, or a drill with it, is not valid.
+    /// The backup of a key share, or a recovery drill with it, is invalid.
     KeyBackup = "key-backup",
     /// The wallet was rotated, so its successor must be used.
     WalletRotated = "wallet-rotated",
-    /// An internal transfer must stay in its wallet or go to the successor, and be worth its cost.
+    /// An internal transfer must stay within its wallet or go to the wallet's successor, and must
+    /// be worth its fee.
     InternalTransfer = "internal-transfer",
-    /// The successor can't hold what the rotated wallet holds.
+    /// The rotation is invalid, for example because the successor can't hold the rotated wallet's
+    /// funds.
     RotationInvalid = "rotation-invalid",
-    /// The institution's own node would get more than it may have, or a channel that the policy doesn't allow.
+    /// The institution's Lightning node would exceed its max balance, or open a channel that the
+    /// policy doesn't allow.
     OwnNode = "own-node",
-    /// Internal transfers would cost more than a quorum approved.
+    /// Internal transfers would exceed the fee budget that a quorum approved.
     Budget = "budget",
-    /// The ceremony or change of shares can't be carried out as planned.
+    /// The key ceremony or share change can't be carried out as planned.
     CeremonyPlan = "ceremony-plan",
     /// Signers disagree about the key, or a signer's message is out of turn.
     CeremonyDisagreement = "ceremony-disagreement",
     /// A signer's confirmation is not signed by its identity key.
     CeremonySignature = "ceremony-signature",
-    /// The signer is unknown, or has no part in this.
+    /// The signer is unknown, or doesn't participate in this operation.
     SignerState = "signer-state",
-    /// An officer quarantined the signer, so nobody works with it.
+    /// A security officer has quarantined the signer.
     SignerQuarantined = "signer-quarantined",
     /// The signer runs a build that the quorum has not admitted, so it gets no new work.
     BuildNotAdmitted = "build-not-admitted",
-    /// The report of a signer's build is not signed by that signer for this log, or is too long.
+    /// The build report is too long, or isn't signed by that signer for this log.
     ReportInvalid = "report-invalid",
-    /// The report of a signer's build is a minute from the log's time, or the log has a newer one.
+    /// The build report's time is a minute or more from the log's, or the log has a newer report.
     ReportTime = "report-time",
-    /// The offline session is not that of an offline signer and two custodians, or a later one is recorded.
+    /// The offline session doesn't involve an air-gapped signer and two custodians, or a later
+    /// session is already recorded.
     OfflineSessionInvalid = "offline-session-invalid",
-    /// The log has an offline session that the offline signer doesn't know, so its disk is an old copy.
+    /// The log has an offline session that the air-gapped signer has no record of, so its disk was
+    /// rolled back.
     OfflineSessionRollback = "offline-session-rollback",
-    /// A custodian has approved this transfer, so other custodians must let the signer sign it.
+    /// A custodian approved this transfer, so different custodians must unlock the signer to sign
+    /// it.
     CustodianApproved = "custodian-approved",
-    /// The custodians refused to let the signer do this.
+    /// The custodians declined this request during the offline session.
     CustodianRefused = "custodian-refused",
-    /// A freeze covers this. A quorum must lift it first.
+    /// A freeze blocks this. A quorum must lift it first.
     Frozen = "frozen",
     /// No such freeze is in force.
     FreezeState = "freeze-state",
-    /// The time lock is not over.
+    /// The time lock has not elapsed.
     TimeLock = "time-lock",
     /// The reason is missing or too long.
     ReasonMissing = "reason-missing",
-    /// The price is zero, outdated, or not from the policy's source.
+    /// The price is zero, stale, or not from the policy's price source.
     PriceInvalid = "price-invalid",
-    /// The response is not from compliance, or there is a newer one.
+    /// The screening result doesn't come from compliance, or a newer one exists.
     ScreeningInvalid = "screening-invalid",
-    /// A check of compliance has no response yet, or its response is too old.
+    /// A required screening check has no result yet, or its result is too old.
     ScreeningMissing = "screening-missing",
-    /// Compliance refuses the transfer.
+    /// Compliance screening rejected the transfer.
     ScreeningRefused = "screening-refused",
-    /// The list is older than the last one, lacks too many of its entries, or doesn't fit it.
+    /// The sanctions list is older than the last one, omits too many of its entries, or is
+    /// inconsistent with it.
     ListInvalid = "list-invalid",
-    /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a service account would
-    /// replace personal data there, or bring erased data back.
+    /// The compliance server's report about personal data is outdated or must not appear in the
+    /// log, or a service account tried to overwrite personal data or restore erased data.
     SubjectInvalid = "subject-invalid",
-    /// Only a quorum can give a client this status, or the policy lacks the class.
+    /// Only a quorum can give a client this status, or the policy doesn't define the class.
     ClientStatus = "client-status",
     /// The counterparty VASP's data is malformed, or its TLS key or host belongs to another one.
     CounterpartyInvalid = "counterparty-invalid",
     /// The client isn't active.
     ClientInactive = "client-inactive",
-    /// The client's review is overdue.
+    /// The client's periodic compliance review is overdue.
     ReviewOverdue = "review-overdue",
-    /// The destination is on a sanctions list. Nobody can allow the payment.
+    /// The destination is on a sanctions list. This can't be overridden.
     DestinationListed = "destination-listed",
-    /// No such discrepancy is open, or somebody else must resolve it.
+    /// No such discrepancy is open, or a different user must resolve it.
     DiscrepancyState = "discrepancy-state",
-    /// The observer did not sign what the log says now, or nothing waits for it.
+    /// The attestation doesn't match the log's current state, or isn't needed.
     AttestationInvalid = "attestation-invalid",
-    /// Fewer observers have seen it on its chain than the policy requires.
+    /// Fewer observers have attested the on-chain fact than the policy requires.
     ObserversMissing = "observers-missing",
     /// No such proof of reserves is open, or its state doesn't allow this.
     ReservesState = "reserves-state",
     /// Another wallet or signer has the label, or only a quorum can change it.
     LabelState = "label-state",
-    /// The client has too many accounts or waiting transfers, or the user too many open proposals.
+    /// The client has too many accounts or pending transfers, or the user has too many open
+    /// proposals.
     CountLimit = "count-limit",
     /// The id is already in use.
     IdTaken = "id-taken",
-    /// The id's date is in the future, or so old that a forgotten item may have the same id.
+    /// The id's embedded date is in the future, or so old that a pruned item may have had the same
+    /// id.
     IdDate = "id-date",
-    /// The rules don't allow this entry at its place in the log.
+    /// The entry is invalid at its position in the log, for example because replaying its command
+    /// produces different events.
     LogUnlawful = "log-unlawful",
-    /// The signer has not read the log far enough for this order.
+    /// The signer has not read far enough into the log for this request.
     SignerLogBehind = "signer-log-behind",
-    /// The entries don't continue the log that the signer verified.
+    /// The entries don't extend the log that the signer has verified.
     SignerLogFork = "signer-log-fork",
-    /// The signer's version can't read the entry. A newer one may have written it.
+    /// The signer can't decode the entry, which a newer version may have written.
     SignerVersion = "signer-version",
-    /// The log's first entry is not the one that the signer's operator pinned.
+    /// The log's genesis entry is not the one that the signer's operator pinned.
     SignerGenesis = "signer-genesis",
     /// The entry's time is too far from the signer's clock.
     SignerClock = "signer-clock",
-    /// The log that the signer read shows no valid quorum.
+    /// The signer's copy of the log shows no valid quorum.
     SignerQuorum = "signer-quorum",
-    /// The policy refuses when the signer evaluates it.
+    /// The policy denies the transfer when the signer evaluates it.
     SignerPolicy = "signer-policy",
     /// The transaction doesn't do exactly what was approved.
     SignerIntentMismatch = "signer-intent-mismatch",
-    /// The address must belong to one of our wallets, but that wallet's key doesn't give it.
+    /// The address must belong to one of our wallets, but can't be derived from that wallet's key.
     SignerAddress = "signer-address",
     /// The approval has expired by the signer's clock.
     SignerExpired = "signer-expired",
-    /// The signer may have signed an earlier attempt that this one doesn't exclude.
+    /// The signer may have signed an earlier attempt that doesn't conflict with this one on chain,
+    /// so both could confirm.
     SignerAttemptConflict = "signer-attempt-conflict",
-    /// The signer has no part in this key or attempt.
+    /// The signer doesn't participate in this key or attempt.
     SignerNotInSet = "signer-not-in-set",
     /// A protocol message is malformed, for another session, or out of order.
     SignerProtocol = "signer-protocol",
     /// The key is not active, or is quarantined.
     SignerKey = "signer-key",
-    /// No checkpoint with enough cosignatures covers the entries that the order depends on.
+    /// No checkpoint with enough cosignatures covers the entries that the request depends on.
     SignerNotWitnessed = "signer-not-witnessed",
     /// Too few of the cosignatures over these entries are recent enough.
     SignerCheckpointStale = "signer-checkpoint-stale",
-    /// The checkpoint doesn't fit the signer's log, or lacks a signature.
+    /// The checkpoint doesn't match the signer's log, or lacks a signature.
     SignerCheckpoint = "signer-checkpoint",
 }
 
 impl ErrorCode {
-    /// Returns a refusal by this rule.
+    /// Returns `Err` with a refusal that has this code.
     pub(crate) fn refuse<T>(self, reason: impl Into<String>) -> Result<T, Refusal> {
         Err(Refusal::new(self, reason))
     }

@@ -1,8 +1,11 @@
-//! The state that results from the log. The server, signers and auditors all compute it in the same
-//! way. It records what the log says. Other modules check the rules.
+//! [`State`], the in-memory result of applying the event log.
 //!
-//! Much of it repeats something in another order, so that nobody searches millions of accounts or
-//! transfers. What is over is forgotten after about a week (`closed.rs`).
+//! The server, signers and auditors all compute it in the same way. This module only applies
+//! events; the business rules are enforced in `decision/`.
+//!
+//! Besides the aggregates, the state has many secondary indexes, so that no operation scans
+//! millions of accounts or transfers. Finished transfers, proposals and deposits are pruned after
+//! about a week, which the `forget` functions do (see `closed.rs`).
 
 use crate::{
     AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
@@ -40,8 +43,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// Reads a large map or set from a snapshot. `deserialize` inserts one element after the other, which leaves almost
-/// half of the memory empty. `collect` fills it.
+/// Deserializes a large B-tree map or set from a snapshot into densely packed nodes. Serde inserts
+/// elements one at a time, which leaves nodes almost half empty, whereas `collect` fills them.
 pub(crate) fn packed<'de, C, D>(deserializer: D) -> Result<C, D::Error>
 where
     C: Deserialize<'de> + IntoIterator + FromIterator<C::Item>,
@@ -50,98 +53,124 @@ where
     Ok(C::deserialize(deserializer)?.into_iter().collect())
 }
 
+/// The state of every aggregate as of one log entry, with the indexes derived from it.
+///
+/// Field order is significant, because [`Self::digest`] hashes the serialized form.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct State {
     /// The last entry that was applied.
     pub head: Head,
-    /// The date of the last event that was applied.
+    /// The timestamp of the last entry that was applied.
     pub time: Timestamp,
+    /// The users, signers, quorums and policy.
     pub governance: Governance,
-    /// Also contains closed proposals, for a week.
+    /// All proposals, including closed ones for a week.
     #[serde(deserialize_with = "packed")]
     pub proposals: BTreeMap<ProposalId, Proposal>,
-    /// The entry that opened each open proposal. The proposal's statement is bound to it.
+    /// The entry that opened each proposal that isn't closed. The approval message is bound to it.
     pub opened_at: BTreeMap<ProposalId, Head>,
-    /// The open proposals of each user besides transfers, so that nobody has to search for them.
+    /// An index of the proposals that aren't closed, by initiator, excluding transfers.
     pub open_proposals: BTreeSet<(UserId, ProposalId)>,
+    /// The ledger accounts, each with one client's balance of one asset.
     #[serde(deserialize_with = "packed")]
     pub accounts: BTreeMap<AccountId, Account>,
-    /// What all accounts have together, by asset. Items count with their collection.
+    /// The totals of all accounts, by asset. NFTs count toward their collection.
     pub claimed: BTreeMap<Asset, AccountTotals>,
-    /// The accounts whose clients owe us something, so that nobody has to search for them.
+    /// An index of the accounts that have an overdraft.
     pub owing: BTreeSet<AccountId>,
-    /// The number of accounts of each client, so that nobody has to count them.
+    /// The number of accounts of each client.
     #[serde(deserialize_with = "packed")]
     pub account_holders: BTreeMap<ClientId, u32>,
-    /// The accounts in items of collections, by client.
+    /// An index of the accounts that hold NFTs, by client.
     pub item_accounts: BTreeSet<(ClientId, AccountId)>,
+    /// The wallets, with their addresses and on-chain funds.
     pub wallets: BTreeMap<WalletId, Wallet>,
-    /// Also contains closed transfers, for a week.
+    /// All transfers, including closed ones for a week.
     #[serde(deserialize_with = "packed")]
     pub transfers: BTreeMap<TransferId, Transfer>,
-    /// The transfers that are neither closed nor finalized, so that nobody has to search for them.
+    /// An index of the transfers that are neither closed nor finalized.
     pub open_transfers: BTreeSet<TransferId>,
-    /// The clients' transfers that compliance must still clear, or a quorum approve.
+    /// An index of the transfers that are pending screening or approval, by client.
     pub waiting_transfers: BTreeSet<(ClientId, TransferId)>,
-    /// The transfer that pays each payment request, by the request's id. A paid request stays until it expires.
+    /// The transfer that pays each payment request (Lightning invoice), by the request's id. A paid
+    /// request is kept until it expires.
     #[serde(deserialize_with = "packed")]
     pub payment_requests: BTreeMap<String, TransferId>,
-    /// What accounts must spend after a cancellation.
+    /// The outputs that each account must spend next after a cancellation.
     pub cancellations: Cancellations,
-    /// The ids that the transactions of internal transfers would have as deposits, so that none is
-    /// credited. They stay for a week after their transfer, and until a deposit is in a higher block.
+    /// The deposit ids that the transactions of internal transfers would have, so that none is
+    /// credited as a deposit. Each is kept for a week after its transfer ends, and until a deposit
+    /// appears in a higher block.
     pub moved: BTreeSet<DepositId>,
-    /// The same ids for transactions that pay an address of ours, and aren't internal transfers. They stay for a week.
+    /// Likewise, the deposit ids of withdrawals that pay one of our own addresses. Each is kept for
+    /// a week.
     pub(crate) own_payments: BTreeSet<DepositId>,
-    /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
+    /// Token allowances, by the contract call that needs them. Each is kept until it has ended and
+    /// its call is pruned.
     pub allowances: BTreeMap<TransferId, Allowance>,
-    /// What the sweeps of each rotated wallet were authorized to cost.
+    /// The fees authorized so far for each rotated wallet's rotation transfers.
     pub budgets: BTreeMap<WalletId, FeeBudget>,
-    /// What the gas station was authorized to spend on each network, on the last day that had any.
+    /// The fees authorized for each network's gas station, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
-    /// Also contains finalized deposits, for a week, and until one is in a higher block.
+    /// All deposits. A finalized one is kept for a week, and until a deposit appears in a higher
+    /// block.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
-    /// Credited deposits that are not finalized, by the height of their block.
+    /// An index of the credited deposits that aren't finalized, by network and block height.
     pub(crate) unfinalized: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
-    /// The deposits that wait for compliance, so that nobody has to search for them.
+    /// An index of the deposits that are pending screening.
     pub checked_deposits: BTreeSet<DepositId>,
-    /// Deposits at the institution's own nodes that are not credited yet, because they count towards its max balance.
+    /// The uncredited deposits at the institution's own Lightning nodes, which count toward a
+    /// node's max balance.
     pub(crate) arriving: BTreeSet<DepositId>,
+    /// The signing keys and their ceremonies. Contains only public data.
     pub keys: BTreeMap<KeyId, Key>,
+    /// The reachability, build and quarantine status of each signer.
     pub signers: BTreeMap<SignerId, Signer>,
-    /// Items that are over, until they are forgotten.
+    /// The finished items that are waiting to be pruned.
     pub closed: ClosedItems,
-    /// What compliance has reported about transfers and deposits that aren't over, and about
-    /// addresses.
+    /// The screening results for unfinished transfers and deposits, and for addresses.
     pub screenings: BTreeMap<ScreeningId, Screening>,
+    /// The freezes in force.
     pub freezes: Freezes,
+    /// The latest reference price of each asset.
     pub prices: Prices,
+    /// The sanctions lists.
     pub lists: SanctionsLists,
+    /// The compliance status of each client.
     pub clients: Clients,
+    /// The admitted counterparty VASPs.
     pub counterparties: Counterparties,
+    /// The erasures of personal data, and the seals of the compliance server's access log.
     pub subjects: DataSubjects,
-    /// Every discrepancy that nobody has resolved.
+    /// The open discrepancies and the observers' attestations.
     pub reconciliation: Reconciliation,
+    /// The proofs of reserves and the running total of liabilities.
     pub reserves: Reserves,
-    /// What users call wallets, signers, clients and accounts.
+    /// The display names of wallets, signers, clients and accounts.
     pub labels: Labels,
-    /// The destinations that were paid, by which approvers see what is unusual.
+    /// The history of paid destinations, used to warn approvers about unusual transfers.
     pub paid: PaidDestinations,
-    /// Recent payments, for limits over time.
+    /// Recent transfers, for velocity limits.
     pub usage: Usage,
-    /// The debits of recent book transfers, while the policy limits them.
+    /// The debits of recent book transfers, tracked only while the policy limits them.
     pub(crate) book_usage: Usage,
 }
 
 impl State {
-    /// Applies the next entry. The caller has verified the hash chain.
+    /// Applies the next entry. The caller must have verified the hash chain.
+    ///
+    /// # Errors
+    ///
+    /// [`Corrupt`] if an event is impossible in the current state. The entry may then be partly
+    /// applied.
     pub fn evolve(&mut self, recorded: &RecordedEntry) -> Result<(), Corrupt> {
         self.evolve_each(recorded, |_, _| ())
     }
 
-    /// Like [`Self::evolve`], and calls `after_each` after each event. After the whole entry it could be too late,
-    /// because a later event may close what an earlier one is about.
+    /// Like [`Self::evolve`], but calls `after_each` after each event. Inspecting the state only
+    /// after the whole entry could be too late, because a later event may close the item that an
+    /// earlier one refers to.
     pub(crate) fn evolve_each(
         &mut self,
         recorded: &RecordedEntry,
@@ -168,10 +197,10 @@ impl State {
         Ok(())
     }
 
-    /// Stores with a transfer which UTXOs its confirmation added to the paying wallet, so that a reorg removes
-    /// exactly those.
+    /// Records on a confirmed transfer which change UTXOs it added to the paying wallet, so that a
+    /// reorg removes exactly those.
     fn record_change(&mut self, recorded: &RecordedEntry) {
-        // A batch is confirmed before its members, which have no change.
+        // A batch is confirmed before its members, which have no change outputs.
         let confirmed = recorded.events.iter().find_map(|(stream, event)| match (stream, event) {
             (Stream::Transfer(id), Event::Transfer(TransferEvent::Confirmed(_))) => Some(id),
             (_, _) => None,
@@ -189,7 +218,7 @@ impl State {
         }
     }
 
-    /// Forgets some of the items that were closed more than a week ago.
+    /// Prunes a bounded number of the items that were closed more than a week ago.
     fn forget(&mut self) {
         for _ in 0..FORGOTTEN_AT_ONCE {
             let Some(item) = self.closed.take_due(self.time) else { return };
@@ -215,7 +244,8 @@ impl State {
         }
     }
 
-    /// Forgets some old deposits and moves in blocks below a new deposit's.
+    /// Prunes a bounded number of old deposits and internal transfer ids in blocks below a new
+    /// deposit's.
     fn forget_below(&mut self, network: Network, height: u64) {
         for _ in 0..FORGOTTEN_AT_ONCE {
             let Some(id) = self.closed.take_below(network, height) else { return };
@@ -230,7 +260,7 @@ impl State {
         self.moved.remove(&id);
     }
 
-    /// Returns `true` if the log has ended this transfer, even if that is forgotten.
+    /// Returns whether the transfer is closed, or is unknown and may have been closed and pruned.
     pub fn has_ended(&self, id: TransferId) -> bool {
         let transfer = self.transfers.get(&id);
         transfer.map_or_else(
@@ -239,20 +269,27 @@ impl State {
         )
     }
 
-    /// Whether the log has the deposit in a block.
+    /// Returns whether the deposit is known and hasn't been reverted by a reorg.
     pub fn has_deposit_in_block(&self, id: DepositId) -> bool {
         self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reverted(_)))
     }
 
-    /// Returns `true` if the deposit is in no block, but may have been credited and forgotten, or be a forgotten internal transfer.
+    /// Returns whether a deposit that isn't currently in a block could be a pruned one that was
+    /// already credited, or a pruned internal transfer.
     ///
-    /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one in an invented recent
-    /// block, revert it, and report it again in its real block, which observers would confirm.
+    /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one
+    /// in an invented recent block, revert it, and report it again in its real block, which
+    /// observers would confirm.
     pub fn may_have_forgotten(&self, id: DepositId, network: Network, height: u64) -> bool {
         !self.has_deposit_in_block(id) && self.closed.may_include_deposit(network, height)
     }
 
-    /// Applies an event of an entry with this date.
+    /// Applies one event. `time` is the timestamp of its entry.
+    ///
+    /// # Errors
+    ///
+    /// [`Corrupt`] if the event doesn't belong to `stream`, or is impossible in the aggregate's
+    /// state.
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
@@ -309,12 +346,12 @@ impl State {
         Ok(&self.governance.in_force()?.policy)
     }
 
-    /// Refuses if there is no such account.
+    /// Returns the account, or refuses if it doesn't exist.
     pub(crate) fn active_account(&self, id: AccountId) -> Result<&ActiveAccount, Refusal> {
         self.accounts.get(&id).unwrap_or(&Account::UNKNOWN).active()
     }
 
-    /// Refuses if there is no such wallet.
+    /// Returns the wallet, or refuses if it doesn't exist.
     pub(crate) fn active_wallet(&self, id: WalletId) -> Result<&ActiveWallet, Refusal> {
         self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).active()
     }
@@ -339,43 +376,48 @@ impl State {
         self.transfers.get(&id).unwrap_or(&Transfer::Unknown)
     }
 
-    /// Refuses if the transfer is unknown, confirmed or closed.
+    /// Returns the transfer's request, or refuses if the transfer is unknown, confirmed or closed.
     pub(crate) fn request(&self, id: TransferId) -> Result<&TransferRequest, Refusal> {
         let transfer = self.transfer(id);
         transfer.request().map_or_else(|| transfer.not_now(), Ok)
     }
 
-    /// The tokens that the policy in force admits. None before there is a policy.
+    /// Returns the tokens that the policy in force admits. Empty before there is a policy.
     pub fn tokens(&self) -> Tokens {
         self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
     }
 
-    /// The items of collections in which a client has an account.
+    /// Returns the NFTs for which a client has an account.
     pub fn items_of(&self, client: ClientId) -> impl Iterator<Item = Asset> {
         let ids = (client, AccountId(Uuid::nil()))..=(client, AccountId(Uuid::max()));
         let accounts = self.item_accounts.range(ids);
         accounts.filter_map(|(_, id)| Some(self.accounts.get(id)?.active().ok()?.asset))
     }
 
-    /// The network of a wallet. `None` if there is no such wallet.
+    /// Returns a wallet's network, or `None` if the wallet doesn't exist.
     pub fn network_of(&self, wallet: WalletId) -> Option<Network> {
         Some(self.active_wallet(wallet).ok()?.network)
     }
 
-    /// Whether one of our wallets on this network has the address.
+    /// Returns whether the address belongs to one of our wallets on this network.
     pub(crate) fn is_own_address(&self, network: Network, address: &Address) -> bool {
         self.active_wallets()
             .any(|(_, wallet)| wallet.network == network && wallet.addresses.contains_key(address))
     }
 
-    /// The longest time in seconds for which users may be asked about a transfer from this wallet.
+    /// Returns the longest time that a transfer from this wallet may await approval, in seconds.
+    ///
+    /// # Errors
+    ///
+    /// Refuses if the log has no governance configuration yet.
     pub fn transfer_lifetime_s(&self, wallet: WalletId) -> Result<u64, Refusal> {
         // Unknown wallets are refused elsewhere.
         let tier = self.active_wallet(wallet).map_or(Tier::Hot, |active_wallet| active_wallet.tier);
         Ok(self.policy()?.transfer_lifetime_s(tier))
     }
 
-    /// The transfers from a wallet that are not over, and what was requested.
+    /// Returns a wallet's outgoing transfers that are neither confirmed nor closed, each with its
+    /// request.
     pub fn transfers_from(
         &self,
         wallet: WalletId,
@@ -442,7 +484,7 @@ impl State {
         Ok(())
     }
 
-    /// Counts a proposal towards the limits on book transfers, if it is one.
+    /// If the proposal is a book transfer, counts it toward the velocity limits for book transfers.
     fn count_book_transfer(&mut self, id: ProposalId, time: Timestamp) {
         let opened = self.proposal(id).votes().map(|votes| &votes.opened);
         if let Some(Opened { subject: Subject::BookTransfer(book_transfer), initiator, .. }) =
@@ -475,8 +517,8 @@ impl State {
         } else {
             self.checked_deposits.remove(&id);
         }
-        // The results of compliance and observers are used up. If a reorg moves the deposit to another block, it must be
-        // cleared again.
+        // Screening results and attestations are now consumed. If a reorg moves the deposit to
+        // another block, it must be cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.attestations.forget(AttestedFact::Deposit(id));
@@ -509,8 +551,8 @@ impl State {
         Ok(())
     }
 
-    /// Finalizes all deposits that are deep enough in the chain. The confirmations of a deposit that was just credited
-    /// show how deep the earlier ones are.
+    /// Tracks a newly credited deposit, and finalizes all deposits that are now deep enough. The
+    /// new deposit's height and confirmations reveal the height of the chain tip.
     fn finalize_deposits(
         &mut self,
         id: DepositId,
@@ -520,7 +562,8 @@ impl State {
     ) {
         let Some(seen) = self.deposits.get(&id).and_then(Deposit::seen) else { return };
         let has_outputs = network.funds().has_utxos();
-        // A UTXO gets its tokens when its native coins are credited, which may be later. Then both are finalized together.
+        // A UTXO's tokens are attached when its native asset is credited, which may be later. Both
+        // are then finalized together.
         if has_outputs && !seen.asset.is_native() {
             return;
         }
@@ -556,7 +599,7 @@ impl State {
         event: &TransferEvent,
         time: Timestamp,
     ) -> Result<(), Corrupt> {
-        // If the event closes the transfer, it has neither its attempts nor its request any more.
+        // Capture these first, because closing a transfer discards its attempts and its request.
         let before = self.transfers.get(&id);
         let moves = before.map(internal_transfers_of).unwrap_or_default();
         let request = before.and_then(|transfer| {
@@ -586,7 +629,7 @@ impl State {
             if transfer.is_confirmed() {
                 self.closed.add_until(ClosedItem::PaymentRequest(id), expires_at);
             } else {
-                // Another transfer can pay it.
+                // The payment request wasn't paid, so another transfer may pay it.
                 self.payment_requests.remove(&id);
             }
         }
@@ -605,11 +648,11 @@ impl State {
     ) -> Result<(), Corrupt> {
         let transfer = self.transfers.entry(id).or_default();
         let request_before = transfer.request().cloned();
-        // This comes before the event, because a transfer that is over has no current attempts.
+        // This must precede the event, because a finished transfer has no current attempts.
         self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.attestations);
         let fact_before = AttestedFact::for_transfer(transfer);
         transfer.evolve(event, time)?;
-        // Observers have said nothing about a later attempt, or another block.
+        // An attestation doesn't carry over to a later attempt or a different block.
         let attestations = &mut self.reconciliation.attestations;
         if let Some(fact) =
             fact_before.filter(|_| fact_before != AttestedFact::for_transfer(transfer))
@@ -624,10 +667,10 @@ impl State {
                 attestations.note_reorg(wallet);
             }
         }
-        // A new transfer has its request only after the event, and one that ends only before it.
+        // A new transfer has a request only after the event, and an ending one only before it.
         let request = request_before.or_else(|| transfer.request().cloned());
         if let Some(request) = &request {
-            // Later events of the same entry use up what was reserved.
+            // Later events in the same entry consume the reservation.
             if let TransferEvent::Confirmed(_) = event {
                 self.record_spent(id, request);
             }
@@ -639,7 +682,8 @@ impl State {
         Ok(())
     }
 
-    /// Keeps with a confirmed payment what was reserved for it, so that a reorg can be undone.
+    /// Stores a confirmed transfer's reserved funds and holds with it, so that they can be restored
+    /// after a reorg.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
         let wallet = self.active_wallet(request.intent.wallet).ok();
         let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
@@ -650,7 +694,8 @@ impl State {
         }
     }
 
-    /// Counts an internal transfer's cost, and remembers its transactions, so that none is credited as a deposit.
+    /// Charges an internal transfer to its fee budget, and records its transactions so that none is
+    /// credited as a deposit.
     fn count_internal_transfer(
         &mut self,
         id: TransferId,
@@ -666,7 +711,7 @@ impl State {
             *budget = std::mem::take(budget).on(time);
             budget
         };
-        // Users approve each refill, so it is in no budget.
+        // Refills are approved individually, so they don't count toward a budget.
         if request.is_automatic() {
             count_cost(budget, intent, event);
         }
@@ -680,7 +725,8 @@ impl State {
         }
     }
 
-    /// Remembers a transaction by which a client pays an address of ours, because its deposit comes from our own wallet.
+    /// Records a withdrawal to one of our own addresses, because the resulting deposit originates
+    /// from our own wallet.
     fn note_own_payment(
         &mut self,
         request: &TransferRequest,
@@ -700,7 +746,7 @@ impl State {
         }
     }
 
-    /// Updates the lists by which others find the transfer.
+    /// Updates the secondary indexes after an event on a transfer.
     fn index_transfer(&mut self, id: TransferId, request: Option<&TransferRequest>) {
         let Some(transfer) = self.transfers.get(&id) else { return };
         if transfer.is_open() {
@@ -724,7 +770,8 @@ impl State {
         }
     }
 
-    /// Counts a transfer towards limits over time, unless it came to nothing.
+    /// Counts a new transfer toward velocity limits, and releases it if it ends without any
+    /// possible effect.
     fn count_usage(&mut self, id: TransferId, event: &TransferEvent, time: Timestamp) {
         let Some(transfer) = self.transfers.get(&id) else { return };
         if let TransferEvent::Requested(requested) = event
@@ -738,16 +785,20 @@ impl State {
         }
     }
 
-    /// A hash by which two readers of the same log can compare their states. An error is a bug,
-    /// because every key of every map is text.
+    /// Returns a hash with which two readers of the same log can compare their states.
+    ///
+    /// # Errors
+    ///
+    /// A serialization error indicates a bug, because every map key serializes as a string.
     pub fn digest(&self) -> Result<Digest, serde_json::Error> {
-        // Maps are sorted, and fields are in the order of their declaration, so the bytes are the
-        // same everywhere.
+        // Maps are sorted and fields are in declaration order, so the serialization is
+        // deterministic.
         serde_json::to_vec(self).map(|bytes| Digest::sha256(&bytes))
     }
 }
 
-/// The signed transactions of an internal transfer, as deposits that must be remembered for a while after it is over.
+/// Returns the deposit ids of an internal transfer's signed transactions, which must be retained
+/// for a while after it ends.
 fn internal_transfers_of(transfer: &Transfer) -> Vec<ClosedItem> {
     let attempts = transfer.watched().filter(|attempts| attempts.request.internal.is_some());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
@@ -763,11 +814,11 @@ fn internal_transfers_of(transfer: &Transfer) -> Vec<ClosedItem> {
     ids.map(|id| ClosedItem::Deposit { id, block }).collect()
 }
 
-/// Adds what an event authorizes an internal transfer to cost.
+/// Charges `budget` with the cost that an event authorizes for an internal transfer.
 fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let funds = intent.network().funds();
-    // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
-    // back.
+    // A gas top-up's amount counts as cost too. Any remainder stays in the wallet, but may be too
+    // small to recover.
     let is_gas =
         intent.asset.is_native() && !intent.subtract_fee && funds != FundsModel::NodeBalance;
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
@@ -779,8 +830,8 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     } else if let TransferEvent::AttemptAuthorized(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);
     } else if let TransferEvent::ReturnAuthorized(returned) = event {
-        // A cancellation. Internal transfers have no CPFP child, because the fee of one with UTXOs
-        // comes out of its amount.
+        // This is a cancellation. Internal transfers never have a CPFP child, because on UTXO
+        // networks their fee is subtracted from the amount.
         budget.attempt(intent.transfer, with_gas(returned.attempt.fee), funds);
     }
 }

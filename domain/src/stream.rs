@@ -1,5 +1,7 @@
-//! Names of streams, such as `transfer-<id>`. Streams that exist only once, such as `governance`, need no
-//! id. The names contain no personal data.
+//! Stream names. Every event in the log belongs to a stream, which is the history of one aggregate.
+//!
+//! A name has the form `<aggregate>-<id>`, such as `transfer-<id>`, or just `<aggregate>` for
+//! singletons such as `governance`. Names contain no personal data.
 
 use crate::{
     AccountId, DepositId, KeyId, ProposalId, ScreeningId, SignerId, TextError, TransferId,
@@ -7,31 +9,44 @@ use crate::{
 };
 use std::{fmt, str::FromStr};
 
-/// The stream of an event, which is the history of one aggregate.
+/// Identifies the aggregate that an event belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Stream {
+    /// Users, signers, quorums and the policy.
     Governance,
+    /// One proposal and its votes.
     Proposal(ProposalId),
+    /// One client's ledger account in one asset.
     Account(AccountId),
+    /// One wallet's addresses and funds.
     Wallet(WalletId),
+    /// One transfer, from its request to its end.
     Transfer(TransferId),
+    /// One incoming deposit.
     Deposit(DepositId),
+    /// One signing key and its ceremonies.
     Key(KeyId),
+    /// One signer's reachability, build and quarantine.
     Signer(SignerId),
+    /// The compliance results for one transfer, deposit or address.
     Screening(ScreeningId),
+    /// All freezes.
     Freezes,
+    /// Reference prices.
     Prices,
     /// Sanctions lists.
     Lists,
-    /// Clients' status.
+    /// The compliance status of all clients.
     Clients,
     /// Counterparty VASPs.
     Counterparties,
-    /// What became of personal data.
+    /// Erasures of personal data, and seals of the access log.
     Subjects,
+    /// Discrepancies and observers' attestations.
     Reconciliation,
+    /// Proofs of reserves.
     Reserves,
-    /// All labels.
+    /// The display names of wallets, signers, clients and accounts.
     Labels,
 }
 

@@ -1,5 +1,9 @@
-//! What became of personal data, which only the compliance server has. The log names a person or company by an
-//! id, and says nothing else about them.
+//! The data subject aggregate: an audit trail of what happened to personal data.
+//!
+//! Only the compliance server stores personal data, encrypted per *data subject* (a person or
+//! company) and purpose, and it erases data by destroying the keys (crypto-shredding). It reports
+//! erasures here, so that they can be repeated after a restore. The log refers to a subject only by
+//! an id, and holds nothing else about them.
 
 use crate::{
     Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, event::events,
@@ -14,90 +18,109 @@ use std::{
 events! {
     SubjectEvent:
 
-    /// The compliance server destroyed the keys of a subject's data.
+    /// The compliance server erased a subject's data by destroying its encryption keys.
     pub struct Erased = "subject.erased" {
+        /// The subject whose data was erased.
         pub subject: SubjectId,
+        /// The purposes whose keys were destroyed. Never includes [`Purpose::Case`].
         pub purposes: BTreeSet<Purpose>,
+        /// The cause of the erasure.
         pub reason: ErasureReason,
-        /// From then on nobody can open a backup that has the data. `None` if its key is a passphrase, which
-        /// can't be destroyed.
+        /// The time after which no backup containing the data can be decrypted. `None` if backups
+        /// are encrypted with a passphrase, which can't be destroyed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub final_by: Option<Timestamp>,
+        /// The compliance server's signature, whose timestamp counts as the time of the erasure.
         pub signed: ServiceAccountSignature,
     }
 
-    /// A law demands to keep data that its subject wants erased.
+    /// A subject requested erasure, but a law requires the data to be retained.
     pub struct ErasureDeferred = "subject.erasure-deferred" {
+        /// The subject who requested erasure.
         pub subject: SubjectId,
-        /// `None` if the date isn't known yet, such as five years after the client leaves.
+        /// The end of the retention period. `None` if it isn't known yet, as with five years after
+        /// the client leaves.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub until: Option<Timestamp>,
-        /// Such as `AMLR 77`.
+        /// The legal basis, such as `AMLR 77`.
         pub law: Label,
+        /// The compliance server's signature.
         pub signed: ServiceAccountSignature,
     }
 
-    /// Older backups of personal data can't be opened any more.
+    /// The compliance server destroyed a backup key, so older backups of personal data can't be
+    /// decrypted.
     pub struct BackupKeyDestroyed = "subject.backup-key-destroyed" {
-        /// Nobody can open a backup from before this time. What was erased before it is gone for good.
+        /// No backup from before this time can be decrypted, so earlier erasures are now
+        /// irreversible.
         pub oldest_backup: Timestamp,
+        /// The compliance server's signature.
         pub signed: ServiceAccountSignature,
     }
 
-    /// A day of the compliance server's access log can't be changed unnoticed any more.
+    /// The compliance server committed to one day of its access log, making that day
+    /// tamper-evident.
     ///
-    /// Recorded each day, whether or not anything happened, so that it reveals nothing.
+    /// This is recorded every day, whether or not any data was accessed, so that it reveals
+    /// nothing.
     pub struct AccessLogSealed = "subject.access-log-sealed" {
         /// The end of the day, in UTC.
         pub until: Timestamp,
-        /// The hash of the root before, and of everything that was noted on that day.
+        /// The hash of the previous root and all of this day's access records.
         pub root: Digest,
+        /// The compliance server's signature.
         pub signed: ServiceAccountSignature,
     }
 }
 
 named_enum! {
-    /// Why the compliance server has data of a subject. Each purpose has its own key, and its own time to keep
-    /// data.
+    /// The purpose for which the compliance server holds a subject's data. Each purpose has its own
+    /// encryption key and retention period.
     pub enum Purpose {
-        /// Due diligence: names, documents, risk.
+        /// Customer due diligence: names, documents and risk assessment.
         Identity = "identity",
         /// Messages to and from counterparty VASPs.
         TravelRule = "travel-rule",
+        /// Contact details.
         Contact = "contact",
         /// A client's keys for proofs of reserves.
         Reserves = "reserves",
-        /// A suspicion. The log never says whether there is one.
+        /// A case about suspicious activity. The log must never reveal whether one exists.
         Case = "case",
     }
 }
 
 named_enum! {
+    /// The reason why personal data was erased.
     pub enum ErasureReason {
-        /// The time to keep it is over.
+        /// The retention period ended.
         Expired = "expired",
-        /// The subject wanted it.
+        /// The subject requested erasure.
         Requested = "requested",
     }
 }
 
-/// What the log knows of personal data.
+/// The aggregate that tracks erasures, backup key destruction and access log seals.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DataSubjects {
-    /// When each subject's data of a purpose was last erased.
+    /// The time of the last erasure, by subject and purpose.
     erased: BTreeMap<SubjectId, BTreeMap<Purpose, Timestamp>>,
     oldest_backup: Timestamp,
-    /// When the first sealed day ended, when the last one did, and the last root.
+    /// The end of the first sealed day, the end of the last one, and the last root.
     sealed: Option<(Timestamp, Timestamp, Digest)>,
 }
 
-/// Something that the compliance server did.
+/// An action that the compliance server reports for recording.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
+    /// Records an erasure. Idempotent.
     Erase(Erased),
+    /// Records that an erasure was deferred for legal reasons.
     DeferErasure(ErasureDeferred),
+    /// Records the destruction of a backup key. Idempotent.
     DestroyKey(BackupKeyDestroyed),
+    /// Records the seal of one day of the access log. Idempotent.
     Seal(AccessLogSealed),
 }
 
@@ -108,7 +131,7 @@ impl fmt::Display for Purpose {
 }
 
 impl Command {
-    /// Who did it. The signature is over [`crate::approval_message::personal_data`].
+    /// Returns the compliance server's signature over [`crate::approval_message::personal_data`].
     pub const fn signed(&self) -> &ServiceAccountSignature {
         match self {
             Self::Erase(Erased { signed, .. })
@@ -118,6 +141,7 @@ impl Command {
         }
     }
 
+    /// Returns the command with its signature replaced.
     #[must_use]
     pub fn with(mut self, signature: ServiceAccountSignature) -> Self {
         match &mut self {
@@ -142,29 +166,31 @@ impl From<&SubjectEvent> for Command {
 }
 
 impl DataSubjects {
-    /// When each subject's data was erased, by purpose. After a restore it must be erased again.
+    /// Returns the time of the last erasure for each subject and purpose. The compliance server
+    /// must repeat these erasures after a restore.
     pub fn erased(&self) -> impl Iterator<Item = (SubjectId, Purpose, Timestamp)> {
         self.erased.iter().flat_map(|(subject, purposes)| {
             purposes.iter().map(move |(purpose, at)| (*subject, *purpose, *at))
         })
     }
 
-    /// When this subject's data of a purpose was last erased.
+    /// Returns when a subject's data for a purpose was last erased.
     pub fn erased_at(&self, subject: SubjectId, purpose: Purpose) -> Option<Timestamp> {
         self.erased.get(&subject)?.get(&purpose).copied()
     }
 
-    /// Nobody can open a backup from before this time.
+    /// Returns the time before which no backup can be decrypted.
     pub const fn oldest_backup(&self) -> Timestamp {
         self.oldest_backup
     }
 
-    /// When the first sealed day of the access log ended, when the last one did, and the last root.
+    /// Returns the end of the access log's first sealed day, the end of its last one, and the last
+    /// root.
     pub const fn sealed(&self) -> Option<(Timestamp, Timestamp, Digest)> {
         self.sealed
     }
 
-    /// When the last sealed day ended.
+    /// Returns the end of the last sealed day.
     fn sealed_until(&self) -> Timestamp {
         self.sealed.map_or(Timestamp::EPOCH, |(_, until, _)| until)
     }
@@ -186,7 +212,7 @@ impl DataSubjects {
         Ok(())
     }
 
-    /// Whether the log has this erasure already.
+    /// Returns whether this erasure is already recorded.
     fn has_erasure(&self, erased: &Erased) -> bool {
         let is_recorded =
             |purpose: &Purpose| self.erased_at(erased.subject, *purpose) == Some(erased.signed.at);
@@ -201,7 +227,7 @@ impl Aggregate for DataSubjects {
 
     fn decide(&self, command: Command) -> Result<Vec<SubjectEvent>, Refusal> {
         match command {
-            // The compliance server sends an erasure again until it knows that the log has it.
+            // The compliance server retries an erasure until it knows that the log has recorded it.
             Command::Erase(erased) if self.has_erasure(&erased) => Ok(Vec::new()),
             Command::Erase(erased) => {
                 self.check_erasure(&erased)?;

@@ -1,14 +1,16 @@
-//! Values that JSON and TOML have as text, such as amounts and ids.
+//! Serde support for types that are represented as strings in JSON and TOML, such as amounts, ids
+//! and simple enums.
 
 use serde::de::{Error, Visitor};
 use std::{fmt, marker::PhantomData, str::FromStr};
 
-/// A text that can't be read. The message says what would be right.
+/// A string that can't be parsed. The message describes the expected format.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct TextError(pub(crate) String);
 
-/// Parses a text where the deserializer has it. A copy would cost more, because an entry has dozens of short ones.
+/// Parses a string in place in the deserializer's buffer. This avoids allocating, which matters
+/// because an entry has dozens of short strings.
 pub(crate) struct TextVisitor<T>(pub(crate) PhantomData<T>);
 
 impl<T: FromStr> Visitor<'_> for TextVisitor<T> {
@@ -23,7 +25,8 @@ impl<T: FromStr> Visitor<'_> for TextVisitor<T> {
     }
 }
 
-/// Serializes and deserializes a type as text, and converts it from and to `String`, by its `FromStr` and `Display`.
+/// Implements `Serialize`, `Deserialize` and conversions to and from `String` for a type, using its
+/// `Display` and `FromStr`.
 macro_rules! as_text {
     ($name:ty) => {
         impl serde::Serialize for $name {
@@ -55,7 +58,8 @@ macro_rules! as_text {
     };
 }
 
-/// Declares an enum whose variants have names. JSON, statements and settings all use the same name.
+/// Declares a fieldless enum with a string name for each variant. JSON, approval messages and
+/// configuration files all use that name.
 macro_rules! named_enum {
     ($(#[$doc:meta])* pub enum $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -63,8 +67,10 @@ macro_rules! named_enum {
         pub enum $name { $($(#[$variant_doc])* #[serde(rename = $text)] $variant,)* }
 
         impl $name {
+            /// Every variant, in declaration order.
             pub const ALL: [Self; [$($text),*].len()] = [$(Self::$variant),*];
 
+            /// Returns the variant's serialized name.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $text,)* }
             }

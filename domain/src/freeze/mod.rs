@@ -1,5 +1,8 @@
-//! Freezes: one officer stops payments at once, and only a quorum lets them continue. A freeze
-//! can't undo what signers have already signed.
+//! Freezes: emergency stops on the payments of a wallet, client or destination, or on all payments.
+//!
+//! A single security officer can set a freeze with immediate effect, but only a quorum can lift it.
+//! Decisions consult [`Freezes`] when a transfer is requested and again for each attempt. A freeze
+//! can't recall a transaction that is already signed.
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
@@ -14,54 +17,64 @@ mod tests;
 events! {
     FreezeEvent:
 
-    /// An officer stopped payments at once.
+    /// A security officer set a freeze, with immediate effect.
     pub struct Set = "freeze.set" {
+        /// The new freeze's ID, which is never reused.
         pub freeze: FreezeId,
+        /// The payments that it blocks.
         pub scope: FreezeScope,
+        /// The security officer who set it.
         pub user: UserId,
-        /// No personal data, because the log is never erased.
+        /// Why it was set. Must not contain personal data, because the log is never erased.
         pub reason: String,
     }
 
-    /// A quorum let them continue, unless another freeze covers them.
+    /// A quorum lifted a freeze. Its payments resume unless another freeze covers them.
     pub struct Lifted = "freeze.lifted" {
+        /// The freeze that was lifted.
         pub freeze: FreezeId,
+        /// The proposal that the quorum approved.
         pub proposal: ProposalId,
     }
 }
 
+/// The set of payments that a freeze blocks.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FreezeScope {
-    /// Everything that leaves this wallet.
+    /// All payments from this wallet.
     Wallet(WalletId),
-    /// Everything that this client's accounts pay.
+    /// All payments from this client's accounts.
     Client(ClientId),
-    /// Everything that this address receives.
+    /// All payments to this address.
     Destination {
+        /// The network that the address is on.
         network: Network,
-        /// In its canonical spelling.
+        /// The address, in canonical form.
         address: Address,
     },
+    /// All payments.
     Everything,
 }
 
-/// The longest reason, in bytes. Reasons are shown to users, and kept for ever.
+/// The maximum length of a reason, in bytes. Reasons are shown to users and stored forever.
 pub const MAX_REASON: usize = 500;
 
+/// The aggregate of all freezes: those in force, and the IDs of lifted ones.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "StoredFreezes")]
 pub struct Freezes {
     /// The freezes in force.
     standing: BTreeMap<FreezeId, ActiveFreeze>,
-    /// The ids by scope, so that a check needn't search all freezes.
+    /// An index of `standing` by scope, so that a check need not scan every freeze. Rebuilt on
+    /// deserialization.
     #[serde(skip)]
     by_scope: BTreeMap<FreezeScope, BTreeSet<FreezeId>>,
-    /// Kept, because an id is never used again.
+    /// The IDs of lifted freezes, kept to prevent their reuse.
     lifted: BTreeSet<FreezeId>,
 }
 
-/// [`Freezes`] without its index.
+/// The serialized form of [`Freezes`], which omits the index.
 #[derive(Deserialize)]
 struct StoredFreezes {
     standing: BTreeMap<FreezeId, ActiveFreeze>,
@@ -78,33 +91,46 @@ impl From<StoredFreezes> for Freezes {
     }
 }
 
+/// A freeze that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveFreeze {
+    /// The payments that it blocks.
     pub scope: FreezeScope,
+    /// The security officer who set it.
     pub user: UserId,
+    /// The reason that the officer gave.
     pub reason: String,
 }
 
+/// A command for the [`Freezes`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Stops payments. The caller has checked that the user is an officer.
+    /// Sets a freeze. The caller has checked that the user is a security officer.
     Set(Set),
-    /// Lets payments continue, because a quorum approved.
-    Lift { freeze: FreezeId, proposal: ProposalId },
+    /// Lifts a freeze after a quorum's approval.
+    Lift {
+    /// The freeze to lift.
+    freeze: FreezeId,
+    /// The proposal that the quorum approved.
+    proposal: ProposalId,
+    },
 }
 
 impl Freezes {
-    /// The freezes in force.
+    /// Returns the freezes in force, ordered by ID.
     pub fn standing(&self) -> impl Iterator<Item = (FreezeId, &ActiveFreeze)> {
         self.standing.iter().map(|(id, frozen)| (*id, frozen))
     }
 
+    /// Returns the freeze with this ID if it is in force.
     pub fn get(&self, id: FreezeId) -> Option<&ActiveFreeze> {
         self.standing.get(&id)
     }
 
-    /// Refuses a third freeze of an officer for the same thing. Approvers read every freeze that they lift, so
-    /// duplicates only add work. An officer needs a second one if a quorum is about to lift the first.
+    /// Limits each security officer to two freezes on the same scope.
+    ///
+    /// Approvers review every freeze that they lift, so duplicates only add work. An officer needs
+    /// a second one if a quorum is about to lift the first.
     fn check_is_new(&self, set: &Set) -> Result<(), Refusal> {
         let same = self.by_scope.get(&set.scope).into_iter().flatten();
         let is_own = |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.user == set.user);
@@ -115,12 +141,17 @@ impl Freezes {
         }
     }
 
-    /// Refuses a payment for this client if a freeze covers it.
+    /// Checks that no freeze covers a payment on behalf of `client`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::Frozen`], naming one freeze that covers it.
     pub fn check(&self, intent: &Intent, client: ClientId) -> Result<(), Refusal> {
         self.check_scopes(&covering_scopes(intent, client))
     }
 
-    /// Like [`Self::check`], for a transaction that pays no destination.
+    /// Like [`Self::check`], but ignores destination freezes, for a transaction that pays no
+    /// destination.
     pub(crate) fn check_payer(&self, wallet: WalletId, client: ClientId) -> Result<(), Refusal> {
         self.check_client(client)?;
         self.check_scopes(&[FreezeScope::Wallet(wallet)])
@@ -145,13 +176,13 @@ impl Freezes {
 }
 
 impl FreezeScope {
-    /// Whether it covers a payment for this client.
+    /// Whether this scope covers a payment on behalf of `client`.
     pub fn covers(&self, intent: &Intent, client: ClientId) -> bool {
         covering_scopes(intent, client).contains(self)
     }
 }
 
-/// The scopes that cover a payment for this client.
+/// Returns every scope that covers a payment on behalf of `client`.
 fn covering_scopes(intent: &Intent, client: ClientId) -> [FreezeScope; 4] {
     let network = intent.network();
     let address = intent.destination.clone();
@@ -198,7 +229,7 @@ impl Aggregate for Freezes {
                     reason: set.reason.clone(),
                 };
                 match self.standing.get(&set.freeze) {
-                    // An officer may send it twice.
+                    // A retry of the same command is a no-op.
                     Some(frozen) if *frozen == same => Ok(Vec::new()),
                     None if !self.lifted.contains(&set.freeze) => {
                         self.check_is_new(&set)?;

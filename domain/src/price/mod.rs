@@ -1,5 +1,8 @@
-//! Reference prices, by which limits in a currency count: the newest price of each asset. The policy's
-//! price source signs each one, so the server can't make one up.
+//! Reference prices: the latest quote for each asset, used by policy rules that set limits in a
+//! fiat currency.
+//!
+//! Each quote is signed by the price source named in the policy, so a compromised server can't
+//! forge one.
 
 use crate::{
     Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, event::events,
@@ -14,40 +17,45 @@ mod tests;
 events! {
     PriceEvent:
 
-    /// The policy's price source said what an asset is worth.
+    /// The policy's price source quoted a price for an asset.
     pub struct Quoted = "price.quoted" {
+        /// The asset that is priced.
         pub asset: Asset,
-        /// The currency that the policy names, such as `usd`.
+        /// The policy's reference currency, such as `usd`.
         pub currency: Label,
-        /// Minor units (cents) of the currency for one whole unit of the asset.
+        /// The price of one whole unit of the asset, in minor units (cents) of the currency.
         pub minor_units: Amount,
-        /// The price's date, by the source's clock.
+        /// The time of the quote, by the price source's clock.
         pub at: Timestamp,
-        /// Ed25519 by the policy's price source, over [`crate::approval_message::price`].
+        /// The price source's Ed25519 signature over [`crate::approval_message::price`].
         pub signature: Bytes,
     }
 }
 
-/// A price without its signature.
+/// A [`Quoted`] price without its signature.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Quote {
+    /// The asset that is priced.
     pub asset: Asset,
+    /// The currency of the price, such as `usd`.
     pub currency: Label,
-    /// Minor units (cents) of the currency for one whole unit of the asset.
+    /// The price of one whole unit of the asset, in minor units (cents) of the currency.
     pub minor_units: Amount,
-    /// The price's date, by the source's clock.
+    /// The time of the quote, by the price source's clock.
     pub at: Timestamp,
 }
 
+/// The aggregate that keeps the latest [`Quote`] for each asset.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Prices(BTreeMap<Asset, Quote>);
 
 impl Prices {
-    /// The newest price of an asset, whatever its age and currency.
+    /// Returns the latest quote for an asset. The caller must check its age and currency.
     pub fn get(&self, asset: Asset) -> Option<&Quote> {
         self.0.get(&asset)
     }
 
+    /// Returns the latest quote for every asset that has one.
     pub const fn newest(&self) -> &BTreeMap<Asset, Quote> {
         &self.0
     }
@@ -81,7 +89,7 @@ impl Aggregate for Prices {
             return ErrorCode::PriceInvalid.refuse("a price of nothing would let every limit pass");
         }
         match self.get(quoted.asset) {
-            // The server can record the same price again, which changes nothing.
+            // Recording the same quote again is idempotent.
             Some(last) if *last == Quote::from(&quoted) => Ok(Vec::new()),
             Some(last) if quoted.at <= last.at => {
                 let reason = format!(

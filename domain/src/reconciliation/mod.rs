@@ -1,8 +1,15 @@
-//! Discrepancies between the log, the chains and the read models. Each stays open until a user
-//! explains it, or a quorum credits a client with what the log lacks.
+//! The reconciliation aggregate: discrepancies between the log and either a chain or a read model.
 //!
-//! The server compares the records again and again. While a discrepancy is open, only a larger shortfall
-//! is recorded about the same two records. After an explanation, only another gap between them is news.
+//! A discrepancy is a *surplus* if the other record has more than the log, and a *shortfall* if it
+//! has less. It stays open until a user resolves it with an explanation, or a quorum credits the
+//! surplus to a client.
+//!
+//! The server compares the records periodically, so repeated findings are deduplicated. While a
+//! discrepancy is open, only a larger shortfall is recorded for the same record. After an
+//! explanation, only a different gap is.
+//!
+//! The aggregate also stores the attestations of observers: independent services that verify the
+//! server's claims about a chain with their own nodes.
 
 use crate::{
     Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, ProposalId, Refusal,
@@ -22,108 +29,140 @@ mod tests;
 events! {
     ReconciliationEvent:
 
+    /// The server found a record that disagrees with the log.
     pub struct DiscrepancyFound = "reconciliation.discrepancy-found" {
+        /// The id of the new discrepancy.
         pub discrepancy: DiscrepancyId,
+        /// The record and both values.
         pub kind: DiscrepancyKind,
-        /// The user who must explain it.
+        /// The user responsible for explaining it.
         pub owner: UserId,
     }
 
-    /// A user explained it.
+    /// A user closed a discrepancy with an explanation.
     pub struct DiscrepancyResolved = "reconciliation.discrepancy-resolved" {
+        /// The discrepancy that was closed.
         pub discrepancy: DiscrepancyId,
+        /// The user who explained it.
         pub user: UserId,
-        /// What they found. Never personal data, because the log can't forget.
+        /// The explanation. Must not contain personal data, because the log can't be erased.
         pub reason: String,
     }
 
-    /// A quorum credited a client with what a chain has and the log lacks. The deposit follows.
+    /// A quorum credited a surplus to a client. The events of the corresponding deposit follow.
     pub struct DiscrepancyCredited = "reconciliation.discrepancy-credited" {
+        /// The discrepancy that was closed.
         pub discrepancy: DiscrepancyId,
+        /// The proposal that approved the credit.
         pub proposal: ProposalId,
-        /// The discrepancy or a part of it. The next comparison finds the rest.
+        /// All or part of the surplus, in base units. The next comparison finds any remainder.
         pub amount: Amount,
     }
 
-    /// An observer's own nodes show the same as the log, or compliance officers have seen that.
+    /// An observer, or compliance officers in its place, attested that the chain agrees with the
+    /// log.
     pub struct Observed = "reconciliation.observed" {
+        /// The observer or officers who attested.
         pub author: ObservedBy,
-        /// Only the facts that something waited for.
+        /// The attested facts, limited to those that were being waited for.
         pub facts: BTreeSet<AttestedFact>,
     }
 }
 
-/// Two records that disagree, and what each says.
+/// The record that disagrees with the log, and both values.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum DiscrepancyKind {
-    /// A wallet's funds, by the log and by its chain, at the depth that counts as final.
+    /// A wallet's balance according to the log and to its chain, at the depth that counts as
+    /// confirmed.
     Balance {
+        /// The wallet that was compared.
         wallet: WalletId,
+        /// The asset that was compared.
         asset: Asset,
-        /// In base units.
+        /// The balance according to the log, in base units.
         ledger: Amount,
-        /// In base units.
+        /// The balance on chain, in base units.
         chain: Amount,
-        /// The only address where the chain has more, on networks where each address has a balance.
+        /// On account-based networks, the address with a surplus, if exactly one has any.
         address: Option<Address>,
-        /// The chain's state after this block.
+        /// The block after which the on-chain balance was read.
         block: BlockRef,
     },
-    /// A counter of a read model, and its value by the log at the same position.
-    ReadModel { counter: Label, ledger: Amount, model: Amount },
+    /// A counter in a read model, compared with the log at the same position.
+    ReadModel {
+    /// The name of the counter.
+    counter: Label,
+    /// The value according to the log.
+    ledger: Amount,
+    /// The value in the read model.
+    model: Amount,
+    },
 }
 
-/// The open discrepancies, the gaps that users have explained, and what observers agree about.
+/// The open discrepancies, the gaps that users have explained, and the observers' attestations.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reconciliation {
     open: BTreeMap<DiscrepancyId, Discrepancy>,
-    /// The records that the open discrepancies are about, so that not every comparison searches them.
+    /// An index of the records that have open discrepancies, so that most comparisons needn't scan
+    /// `open`.
     about: BTreeSet<ReconciledRecord>,
-    /// The last explained discrepancy of each record, by [`ReconciledRecord`] as text. While the gap stays the same, it
-    /// isn't recorded again.
+    /// The last explained discrepancy of each record, keyed by [`ReconciledRecord`] as a string. It
+    /// isn't recorded again while the gap stays the same.
     explained: BTreeMap<String, (DiscrepancyId, Gap)>,
-    /// Ids of closed discrepancies, because an id is never used again.
+    /// The ids of closed discrepancies, kept to prevent reuse.
     resolved: BTreeSet<DiscrepancyId>,
-    /// The height of the chain up to which a quorum has credited what a wallet had of an asset.
+    /// For each wallet and asset, the block height up to which a quorum has credited a surplus.
     credited: BTreeMap<WalletId, BTreeMap<Asset, u64>>,
+    /// The facts that observers have attested.
     pub attestations: Attestations,
 }
 
+/// An open discrepancy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Discrepancy {
+    /// The record and both values.
     pub kind: DiscrepancyKind,
+    /// The user responsible for explaining it.
     pub owner: UserId,
+    /// The time at which it was recorded.
     pub at: Timestamp,
 }
 
-/// The record that disagrees with the log, whatever the numbers are.
+/// Identifies a record that is compared with the log, independent of its value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum ReconciledRecord {
+    /// A wallet's on-chain balance of an asset.
     Balance(WalletId, Asset),
+    /// A named counter in a read model.
     Counter(Label),
 }
 
-/// How far the other record is from the log.
+/// The difference between a record and the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Gap {
+    /// The two agree.
     None,
-    /// The other record has so much more.
+    /// A surplus: the record exceeds the log by this amount.
     More(Amount),
-    /// The other record has so much less.
+    /// A shortfall: the record is below the log by this amount.
     Less(Amount),
 }
 
+/// A command to the [`Reconciliation`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Records a discrepancy, unless it is already covered. See
+    /// [`Reconciliation::needs_recording`].
     Find(DiscrepancyFound),
-    /// The caller has checked that this user may do so.
+    /// Closes a discrepancy with an explanation. The caller has authorized the user.
     Resolve(DiscrepancyResolved),
-    /// A quorum has approved.
+    /// Closes a surplus by crediting it. The caller has checked that a quorum approved.
     Credit(DiscrepancyCredited),
 }
 
 impl DiscrepancyKind {
+    /// Returns the record that was compared.
     pub fn about(&self) -> ReconciledRecord {
         match self {
             Self::Balance { wallet, asset, .. } => ReconciledRecord::Balance(*wallet, *asset),
@@ -131,6 +170,7 @@ impl DiscrepancyKind {
         }
     }
 
+    /// Returns the difference between the record and the log.
     pub fn gap(&self) -> Gap {
         let (ledger, other) = match self {
             Self::Balance { ledger, chain, .. } => (*ledger, *chain),
@@ -145,7 +185,7 @@ impl DiscrepancyKind {
 }
 
 impl Gap {
-    /// How much less the other record has than the log, in base units. `None` unless it has less.
+    /// Returns the size of the shortfall in base units, or `None` if this isn't one.
     pub const fn shortfall(self) -> Option<Amount> {
         if let Self::Less(missing) = self { Some(missing) } else { None }
     }
@@ -161,18 +201,21 @@ impl std::fmt::Display for ReconciledRecord {
 }
 
 impl Reconciliation {
+    /// Returns all open discrepancies.
     pub fn open(&self) -> impl Iterator<Item = (DiscrepancyId, &Discrepancy)> {
         self.open.iter().map(|(id, discrepancy)| (*id, discrepancy))
     }
 
+    /// Returns the discrepancy with this id, if it is open.
     pub fn get(&self, id: DiscrepancyId) -> Option<&Discrepancy> {
         self.open.get(&id)
     }
 
-    /// Whether the discrepancy must be recorded: neither an open one nor the last explanation covers it.
+    /// Returns whether a finding must be recorded, because neither an open discrepancy nor the last
+    /// explanation covers it.
     ///
-    /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an attacker could
-    /// open a harmless discrepancy with one wei, and hide a theft behind it.
+    /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an
+    /// attacker could open a harmless discrepancy with one wei, and hide a theft behind it.
     pub fn is_news(&self, kind: &DiscrepancyKind) -> bool {
         let about = kind.about();
         let gap = kind.gap();
@@ -189,16 +232,15 @@ impl Reconciliation {
         !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
     }
 
-    /// Whether an open discrepancy says that a wallet has less of an asset on its chain than in the
-    /// log.
+    /// Returns whether a wallet has an open shortfall of an asset.
     pub fn lacks(&self, wallet: WalletId, asset: Asset) -> bool {
         self.shortfall(wallet, asset).is_some()
     }
 
-    /// The largest open shortfall of an asset in a wallet, in base units.
+    /// Returns the largest open shortfall of an asset in a wallet, in base units.
     fn shortfall(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
         let about = ReconciledRecord::Balance(wallet, asset);
-        // `self.about` nearly always lacks it, and then no discrepancy is searched.
+        // Fast path: the index almost never contains the record, which avoids the scan.
         if !self.about.contains(&about) {
             return None;
         }
@@ -206,16 +248,16 @@ impl Reconciliation {
         kinds.filter_map(|kind| kind.gap().shortfall()).max()
     }
 
-    /// Whether a deposit at this height would be credited twice. A quorum has credited everything
-    /// that the wallet had of the asset up to there, or can do so.
+    /// Returns whether crediting a deposit at this height could count it twice, because a quorum
+    /// has credited, or still could credit, a surplus that includes its block.
     pub(crate) fn would_credit_twice(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let credited = self.credited.get(&wallet).and_then(|assets| assets.get(&asset));
         credited.is_some_and(|highest| height <= *highest)
             || self.must_wait_for_decision(wallet, asset, height)
     }
 
-    /// Whether a deposit at this height must wait until users have decided about an open discrepancy, which says that the
-    /// chain had more than the log.
+    /// Returns whether a deposit at this height must wait for an open surplus to be resolved or
+    /// credited, because the surplus may include the deposit.
     pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let about = ReconciledRecord::Balance(wallet, asset);
         let is_more = |open: &Discrepancy| match &open.kind {
@@ -229,8 +271,13 @@ impl Reconciliation {
         self.about.contains(&about) && self.open.values().any(is_more)
     }
 
-    /// Returns an open discrepancy by which a wallet's chain has at least `amount` that the log
-    /// lacks.
+    /// Returns an open on-chain surplus from which `amount` can be credited.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::DiscrepancyState`] if the discrepancy isn't an open surplus of a wallet, if the
+    /// wallet also has an open shortfall of the asset, or if `amount` is zero or exceeds the
+    /// surplus.
     pub fn surplus(&self, id: DiscrepancyId, amount: Amount) -> Result<&DiscrepancyKind, Refusal> {
         let refuse = |reason: String| ErrorCode::DiscrepancyState.refuse(reason);
         let Some(Discrepancy { kind, .. }) = self.open.get(&id) else {
@@ -254,7 +301,8 @@ impl Reconciliation {
         Ok(kind)
     }
 
-    /// Returns `None` if no such discrepancy is open, because then the log is corrupt.
+    /// Closes a discrepancy and returns it. `None` means that it wasn't open, so the log is
+    /// corrupt.
     fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {
         let closed = self.open.remove(&id)?;
         let about = closed.kind.about();
@@ -288,7 +336,7 @@ impl Aggregate for Reconciliation {
                 if let DiscrepancyKind::Balance { block, .. } = &new.kind {
                     check_name(block.hash.as_str())?;
                 }
-                // The server compares the records again and again, and records each discrepancy once.
+                // Idempotent, because every periodic comparison reports the same discrepancy again.
                 if self.is_news(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
             }
             Command::Resolve(resolved) => {
@@ -324,7 +372,8 @@ impl Aggregate for Reconciliation {
                 self.explained.insert(kind.about().to_string(), explained);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
-            // This explains no other discrepancy, because the same amount can arrive again.
+            // A credit doesn't count as an explanation, because a surplus of the same amount can
+            // arrive again.
             ReconciliationEvent::DiscrepancyCredited(credited) => {
                 let Some(Discrepancy { kind, .. }) = self.close(credited.discrepancy) else {
                     return corrupt("not open");

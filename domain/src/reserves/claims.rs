@@ -1,5 +1,8 @@
-//! Claims are what clients are owed when an epoch is opened. Each asset has a tree of them, in which
-//! every client can find their own, and whose root has the sum.
+//! The liabilities side of a proof of reserves.
+//!
+//! A *claim* is what a client is owed of one asset at the opening of an *epoch* (one proof of
+//! reserves). Each asset's claims form a Merkle sum tree: every client can verify that their own
+//! claim is included, and the root commits to the total.
 
 use crate::{AccountId, Amount, Asset, ClientId, State, Tokens};
 use serde::{Deserialize, Serialize};
@@ -7,26 +10,26 @@ use std::{ops::Bound, sync::Arc};
 use strongroom_eventlog::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
 use uuid::Uuid;
 
-/// What each client was owed when an epoch was opened. Clones share the memory.
+/// A snapshot of what each client was owed when an epoch was opened. Clones share the list of
+/// claims.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Claims {
-    /// One for each account: what its client was owed.
+    /// One claim per account.
     by_account: Arc<Vec<(Asset, ClientId, Amount)>>,
     tokens: Tokens,
 }
 
-/// The sum of an asset's accounts. The ledger limits each account to 2^128 base units, but not their
-/// sum.
+/// The total of all accounts in an asset. Each balance fits in a `u128`, but their sum may not.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Sum {
-    /// Modulo 2^128.
+    /// The sum modulo 2^128.
     units: Amount,
-    /// How many times 2^128 must be added to `units`.
+    /// The number of times that 2^128 must be added to `units`.
     overflows: u64,
 }
 
 impl Sum {
-    /// Replaces what one account had. The sum wraps, and `overflows` counts each time.
+    /// Updates the sum after one account's balance has changed, carrying into `overflows`.
     pub(super) fn replace(&mut self, before: Amount, after: Amount) {
         let (units, has_overflowed) = self.units.units().overflowing_add(after.units());
         let (units, has_underflowed) = units.overflowing_sub(before.units());
@@ -35,14 +38,14 @@ impl Sum {
             self.overflows.wrapping_add(has_overflowed.into()).wrapping_sub(has_underflowed.into());
     }
 
-    /// Returns the highest amount if the sum is above it.
+    /// Returns the sum, saturating at [`Amount::MAX`].
     pub(super) const fn amount(self) -> Amount {
         if self.overflows == 0 { self.units } else { Amount::MAX }
     }
 }
 
-/// Returns the asset's name and decimals in clients' files. A token's name includes its contract,
-/// because clients have no policy that says which one is meant.
+/// Returns an asset's name and decimals as they appear in clients' proof files. A token's name
+/// includes its contract, because clients don't have the policy that defines it.
 pub(super) fn describe(tokens: &Tokens, asset: Asset) -> (String, u8) {
     match tokens.get(asset) {
         Some(token) => (format!("{asset} {}", token.id), token.decimals),
@@ -51,15 +54,19 @@ pub(super) fn describe(tokens: &Tokens, asset: Asset) -> (String, u8) {
 }
 
 impl Claims {
-    /// Copies the claims of all accounts for the open epoch.
+    /// Copies the claims of all accounts for the open epoch. The result is empty if no epoch is
+    /// open.
     pub fn from_state(state: &State) -> Self {
         let mut claims = Self::default();
         claims.copy(state, None, usize::MAX);
         claims
     }
 
-    /// Copies the claims of at most `limit` accounts after `last`. Returns the last account, or `None` if there are no
-    /// more. Entries can be applied between two calls, because the epoch keeps what accounts had before them.
+    /// Copies the claims of up to `limit` accounts after `last`, and returns the cursor for the
+    /// next call, or `None` when done.
+    ///
+    /// Entries may be applied between calls, because the epoch records the opening balance of every
+    /// account that changes.
     pub fn copy(
         &mut self,
         state: &State,
@@ -70,7 +77,7 @@ impl Claims {
         let claims = Arc::make_mut(&mut self.by_account);
         if last.is_none() {
             self.tokens.clone_from(&epoch.tokens);
-            // Allocates only once, because the server decides nothing else meanwhile.
+            // Allocate once up front, because the server can't decide commands while this runs.
             claims.reserve_exact(state.accounts.len());
         }
         let after = last.map_or(Bound::Unbounded, Bound::Excluded);
@@ -84,8 +91,13 @@ impl Claims {
         last_copied
     }
 
-    /// Passes `use_tree` a tree for each asset that is owed to anybody, one after the other, because the tree
-    /// of a million clients takes some 350 MB.
+    /// Builds the tree of each asset that has liabilities, and passes it to `use_tree`.
+    ///
+    /// Trees are built one at a time, because one for a million clients takes about 350 MB.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error from building a tree or from `use_tree`.
     pub fn build<E: From<TreeError>>(
         &self,
         facts: &EpochFacts,
@@ -108,7 +120,7 @@ impl Claims {
     }
 }
 
-/// Adds up each client's accounts. `claims` must be sorted by client.
+/// Sums each client's accounts. `claims` must be sorted by client.
 fn sums_by_client(claims: &[(Asset, ClientId, Amount)]) -> Result<Vec<(Uuid, u128)>, TreeError> {
     let mut sums: Vec<(Uuid, u128)> = Vec::with_capacity(claims.len());
     for (_, client, amount) in claims {

@@ -1,4 +1,7 @@
-//! Events of proofs of reserves.
+//! The events of the [`Reserves`](super::Reserves) aggregate.
+//!
+//! An *epoch* is one proof of reserves. It is opened, its liabilities are committed, on-chain
+//! balances are counted, wallet keys sign, and finally a user seals or aborts it.
 
 use crate::{
     Amount, Asset, Digest, Network, ProposalId, UserId, WalletId, deposit::BlockRef, event::events,
@@ -9,123 +12,142 @@ use std::collections::BTreeMap;
 events! {
     ReservesEvent:
 
-    /// The epoch counts what the log says up to this entry.
+    /// An epoch was opened. It covers the balances as of this entry.
     pub struct Opened = "reserves.opened" {
-        /// Counted from 1.
+        /// The epoch's number, starting at 1.
         pub epoch: u32,
-        /// `None` if the policy's schedule opened the epoch.
+        /// The approving proposal. `None` if the policy's schedule opened the epoch.
         pub proposal: Option<ProposalId>,
     }
 
-    /// The roots of trees fix what each client is owed.
+    /// The liabilities were committed: Merkle sum tree roots now fix what each client is owed.
     pub struct Committed = "reserves.committed" {
+        /// The epoch's number.
         pub epoch: u32,
-        /// One for each asset that is owed to anybody.
+        /// One tree for each asset that has liabilities.
         pub trees: BTreeMap<Asset, Tree>,
     }
 
-    /// The server looked up what wallets have on their chain.
+    /// The server looked up the on-chain balances of some wallets.
     pub struct Counted = "reserves.counted" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The network of all these wallets.
         pub network: Network,
-        /// The chain's state after this block.
+        /// The block after which the balances were read.
         pub block: BlockRef,
-        /// Some of the network's wallets, with every asset that each held.
+        /// Some of the network's wallets, each with every asset that it held at the opening.
         pub wallets: BTreeMap<WalletId, BTreeMap<Asset, OnChain>>,
     }
 
-    /// A wallet's key signed for this epoch.
+    /// A wallet's key signed for this epoch, proving control of its funds.
     pub struct Proven = "reserves.proven" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The wallet whose key signed.
         pub wallet: WalletId,
-        /// Of [`crate::approval_message::reserve_proof`], in the form that other software reads on the
-        /// wallet's network, such as BIP 322.
+        /// The signature over [`crate::approval_message::reserve_proof`], in the standard format
+        /// for signed messages on the wallet's network, such as BIP 322.
         pub signature: String,
     }
 
-    /// The epoch's totals are hidden: only commitments to them are published. The next event is
-    /// its seal.
+    /// The epoch's totals are confidential, and only commitments to them are published. [`Sealed`]
+    /// follows in the same entry.
     ///
-    /// Published with its receipt instead of the seal, which has the totals. The receipt also contains
-    /// the hash of the seal, as the next event of the same entry. So no field may help to guess what the
-    /// seal contains, and [`Sealed::reserves`] is missing here.
+    /// This event is published with its receipt in place of the seal, which contains the totals.
+    /// The receipt includes the hash of the seal, so no field here may help an attacker guess the
+    /// seal's contents. That is why [`Sealed::reserves`] is omitted.
     pub struct Hidden = "reserves.hidden" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The user who sealed the epoch.
         pub user: UserId,
-        /// SHA-256 of the commitments. Only users with the epoch's secret can tell what they contain.
+        /// The SHA-256 hash of the commitments. Opening them requires the epoch's secret.
         pub commitments: Digest,
         /// The same as [`Sealed::root`].
         pub root: Digest,
     }
 
-    /// A user closed the epoch, so its totals can be published.
+    /// A user completed the epoch, so its totals can be published.
     pub struct Sealed = "reserves.sealed" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The user who sealed it.
         pub user: UserId,
-        /// By asset, because too much of one never makes up for too little of another.
+        /// The totals per asset, because a surplus of one asset never offsets a shortfall of
+        /// another.
         pub totals: BTreeMap<Asset, Total>,
-        /// SHA-256 of [`super::Epoch::manifest`].
+        /// The SHA-256 hash of [`super::Epoch::manifest`].
         pub reserves: Digest,
-        /// [`strongroom_eventlog::reserves::epoch_root`], to which clients' files lead.
+        /// The [`strongroom_eventlog::reserves::epoch_root`] against which clients verify their
+        /// proof files.
         pub root: Digest,
     }
 
-    /// A user gave the epoch up.
+    /// A user abandoned the epoch.
     pub struct Aborted = "reserves.aborted" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The user who aborted it.
         pub user: UserId,
-        /// Never personal data, because the log can't forget.
+        /// The explanation. Must not contain personal data, because the log can't be erased.
         pub reason: String,
     }
 
-    /// A user recorded what happened to a sealed epoch.
+    /// A user annotated a sealed epoch.
     pub struct Remarked = "reserves.remarked" {
+        /// The epoch's number.
         pub epoch: u32,
+        /// The author of the remark.
         pub user: UserId,
+        /// The kind of remark.
         pub remark: Remark,
-        /// Never personal data, because the log can't forget.
+        /// The details. Must not contain personal data, because the log can't be erased.
         pub reason: String,
     }
 }
 
-/// The tree of an asset's claims ([`strongroom_eventlog::reserves`]).
+/// The commitment to the Merkle sum tree of one asset's liabilities. See
+/// [`strongroom_eventlog::reserves`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tree {
-    /// How many levels the tree has below its root.
+    /// The number of levels below the root.
     pub depth: u8,
+    /// The root hash.
     pub root: Digest,
 }
 
-/// What a wallet has of an asset on its chain, in base units.
+/// A wallet's on-chain balance of one asset, in base units.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OnChain {
-    /// As the server's node says.
+    /// The balance reported by the server's node.
     pub chain: Amount,
-    /// How much less that is than the log says, without what payments under way explain.
+    /// The shortfall against the log, excluding what in-flight transfers explain.
     pub missing: Amount,
 }
 
-/// What an asset's clients are owed, and what wallets hold for them, in base units.
+/// The liabilities and reserves of one asset, in base units.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Total {
+    /// The total owed to clients.
     pub owed: Amount,
-    /// In wallets whose keys have signed. Never more than the log says.
+    /// The reserves in wallets whose keys have signed. Never more than the log records.
     pub held: Amount,
-    /// In other wallets. Nobody has shown that it can be spent.
+    /// The reserves in wallets whose keys have not signed, so that control of them is unproven.
     pub unproven: Amount,
 }
 
-/// What happened to a sealed epoch.
+/// The kind of annotation on a sealed epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Remark {
-    /// The institution gave every client their file.
+    /// The institution delivered every client's proof file.
     Delivered,
-    /// A supervisor derived the same result from the log.
+    /// A supervisor reproduced the result from the log.
     Confirmed,
-    /// A supervisor or a client says that it is wrong. Supervisors and auditors record that.
+    /// A supervisor or client disputes the result. Recorded by supervisors and auditors.
     Disputed,
 }

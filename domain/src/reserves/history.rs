@@ -1,22 +1,26 @@
-//! Finds in a log what clients were owed at the opening of its last epoch. The files for clients are
-//! made and checked from that, so auditors get the same as the institution.
+//! Recovers the liabilities of the latest proof of reserves (*epoch*) by replaying the log.
+//!
+//! Clients' proof files are both generated and verified from this result, so auditors get the same
+//! data as the institution.
 
 use super::{Claims, ReservesEvent};
 use crate::{Digest, Event, RecordedEntry, State, Timestamp};
 use strongroom_eventlog::{Frontier, reserves::EpochFacts};
 
-/// Follows a log from its first entry, to find the claims of the last epoch.
+/// Follows a log from its first entry to capture the [`Claims`] of the latest epoch.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct EpochClaims {
+    /// The right edge of the log's Merkle tree, from which its root is computed.
     log: Frontier,
-    /// Size and root of the log at the entry that opened the last epoch, and that entry's date.
+    /// The log's size, root and timestamp at the entry that opened the latest epoch.
     opened: Option<(u64, Digest, Timestamp)>,
-    /// `None` from the opening of an epoch until its claims are copied.
+    /// `None` between the opening of an epoch and the copying of its claims.
     found: Option<(EpochFacts, Claims)>,
 }
 
 impl EpochClaims {
-    /// Takes the next entry. `state` is the log either always before or always after the entry.
+    /// Processes the next entry. `state` must consistently be the state either before or after each
+    /// entry.
     pub fn note(&mut self, state: &State, recorded: &RecordedEntry) {
         // Only the log's size and root are needed, so completed subtrees aren't kept.
         self.log.push(recorded.head.leaf, |_level, _index, _hash| ());
@@ -27,8 +31,9 @@ impl EpochClaims {
                 self.found = None;
             }
             let Some((size, root, time)) = self.opened else { continue };
-            // If `state` is from before the entry, it has the epoch only when the epoch's second event comes. That is
-            // early enough: until the trees are committed, the epoch has what accounts had at its opening.
+            // If `state` precedes the entry, the epoch appears in it only at the epoch's second
+            // event. That is early enough: until the trees are committed, the epoch retains the
+            // opening balances.
             let has_claims = state.reserves.open().is_some_and(|epoch| epoch.trees.is_empty());
             if self.found.is_none() && has_claims {
                 let facts = state.reserves.facts(size, root, time);
@@ -37,7 +42,8 @@ impl EpochClaims {
         }
     }
 
-    /// The last epoch's claims, and what every hash of its trees contains.
+    /// Returns the latest epoch's claims, with the facts that are bound into every hash of its
+    /// trees.
     pub fn found(&self) -> Option<&(EpochFacts, Claims)> {
         self.found.as_ref()
     }

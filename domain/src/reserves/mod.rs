@@ -1,9 +1,17 @@
-//! Proofs of reserves. Each epoch compares what clients are owed with what wallets hold at one
-//! entry of the log, and the wallets' keys sign for it.
+//! The proof-of-reserves aggregate.
 //!
-//! After its opening, an epoch gets the trees that prove what clients are owed, and the balances that
-//! wallets have on their chains. Then keys sign, and a user seals the epoch. Payments go on
-//! meanwhile, so the epoch remembers what changed accounts had at its opening.
+//! Each proof, called an *epoch*, compares liabilities (what clients are owed) with reserves (what
+//! wallets hold) as of one log entry. At most one epoch is open at a time, and it goes through
+//! these steps:
+//!
+//! 1. It is opened by a quorum or by the policy's schedule.
+//! 2. The server commits to a Merkle sum tree of each asset's liabilities, and records the wallets'
+//!    on-chain balances.
+//! 3. Each wallet's key signs, to prove control of its funds.
+//! 4. A user seals the epoch, which fixes its totals.
+//!
+//! Transfers continue meanwhile, so the epoch records the opening balance of each account that
+//! changes.
 
 mod claims;
 mod event;
@@ -26,92 +34,103 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_eventlog::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
 
+/// The aggregate for proofs of reserves: the open epoch, earlier results and the running
+/// liabilities.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reserves {
     /// The number of the last epoch.
     epochs: u32,
     /// When the last epoch was opened. `None` before the first one.
     opened_at: Option<Timestamp>,
-    /// [`Sealed::root`] of the last epoch that was sealed. Zero before the first.
+    /// The [`Sealed::root`] of the last sealed epoch, or zero if there is none.
     last_root: Digest,
     /// The numbers of all sealed epochs.
     sealed: BTreeSet<u32>,
-    /// What all clients together are owed now. Kept up to date, because an epoch must not hold up transfers by
-    /// adding up a million accounts. Contains only assets that are owed to anybody.
+    /// The current total liabilities per asset, omitting zeros. Maintained incrementally, so that
+    /// opening an epoch doesn't block transfers while it sums a million accounts.
     owed: BTreeMap<Asset, Sum>,
     open: Option<Epoch>,
 }
 
-/// An epoch that is neither sealed nor aborted.
+/// An open proof of reserves: one that is neither sealed nor aborted.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Epoch {
-    /// Counted from 1.
+    /// The epoch's number, starting at 1.
     pub number: u32,
     /// The position of the entry that opened the epoch.
     pub position: Position,
-    /// What all clients together were owed when the epoch was opened. Contains only assets that are owed to
-    /// anybody.
+    /// The total liabilities per asset at the opening, omitting zeros.
     pub owed: AssetAmounts,
     /// The tokens that the policy admitted when the epoch was opened.
     pub tokens: Tokens,
-    /// What accounts had when the epoch was opened, if that has changed since. `None` for those that
-    /// are new. Empty once the trees are committed.
+    /// The opening balance of each account that has changed since, or `None` for an account that
+    /// didn't exist then. Cleared when the trees are committed.
     pub changed: BTreeMap<AccountId, Option<Amount>>,
-    /// The trees of what clients are owed. Empty until they are committed.
+    /// The liability tree of each asset. Empty until the trees are committed.
     pub trees: BTreeMap<Asset, Tree>,
-    /// All wallets that held something when the epoch was opened.
+    /// Every wallet that held funds at the opening.
     pub wallets: BTreeMap<WalletId, Reserve>,
 }
 
-/// What a wallet holds, and its key's signature for that.
+/// One wallet's part of an epoch: its balances and its key's signature.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reserve {
+    /// The wallet's network.
     pub network: Network,
-    /// What the wallet held when the epoch was opened, sorted by asset. A list, because maps take much more
-    /// memory.
+    /// The wallet's balances at the opening, sorted by asset. A `Vec` takes much less memory than a
+    /// map.
     pub assets: Vec<HeldAsset>,
-    /// The chain's state after this block. `None` until it was looked up.
+    /// The block after which the on-chain balances were read. `None` until they are.
     pub block: Option<BlockRef>,
-    /// See [`Proven`]. `None` until the key has signed.
+    /// The signature from [`Proven`]. `None` until the key has signed.
     pub signature: Option<String>,
 }
 
-/// What a wallet holds of one asset, in base units.
+/// A wallet's balance of one asset, in base units.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HeldAsset {
+    /// The asset that is held.
     pub asset: Asset,
-    /// By the log, when the epoch was opened.
+    /// The balance according to the log at the opening.
     pub ledger: Amount,
-    /// See [`OnChain`].
+    /// The on-chain balance ([`OnChain::chain`]). Zero until it is looked up.
     pub chain: Amount,
-    /// See [`OnChain`].
+    /// The unexplained shortfall ([`OnChain::missing`]). Zero until it is looked up.
     pub missing: Amount,
 }
 
+/// A command to the [`Reserves`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// The caller has checked that anything is owed.
+    /// Opens the next epoch, by proposal or (`None`) by schedule. The caller has checked that there
+    /// are liabilities.
     Open(Option<ProposalId>),
+    /// Commits to the liability trees. Idempotent.
     Commit(Committed),
+    /// Records on-chain balances, ignoring wallets that already have them.
     Count(Counted),
-    /// The caller has verified the signature.
+    /// Records a wallet's signature, which the caller has verified. Idempotent.
     Prove(Proven),
+    /// Completes the open epoch.
     Seal {
+        /// The epoch's number.
         epoch: u32,
-        /// How many wallets are left out, because their keys have not signed. Any other number than
-        /// the present one is refused, so that a user knows what they seal.
+        /// The number of wallets that are excluded because their keys have not signed. It must
+        /// match the current number, so that the user knows what they are sealing.
         unproven: usize,
-        /// [`Hidden::commitments`], if they are published instead of the totals.
+        /// The [`Hidden::commitments`], if they are to be published instead of the totals.
         hidden: Option<Digest>,
+        /// The user who seals the epoch.
         user: UserId,
     },
+    /// Abandons the open epoch.
     Abort(Aborted),
-    /// Only for a sealed epoch.
+    /// Annotates a sealed epoch.
     Remark(Remarked),
 }
 
-/// Enough for the signatures of nine cosigners out of ten. Limited, because every reader of the log keeps
-/// the signatures.
+/// The size limit for a wallet's signature, enough for a 9-of-10 multisig. It is bounded because
+/// every reader of the log keeps the signatures.
 const MAX_SIGNATURE_BYTES: usize = 2_000;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
@@ -119,11 +138,16 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
 }
 
 impl Reserves {
+    /// Returns the open epoch, if there is one.
     pub const fn open(&self) -> Option<&Epoch> {
         self.open.as_ref()
     }
 
-    /// Returns the open epoch if it has this number.
+    /// Returns the open epoch, which must have this number.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::ReservesState`] if no epoch or a different one is open.
     pub fn current(&self, number: u32) -> Result<&Epoch, Refusal> {
         match &self.open {
             Some(epoch) if epoch.number == number => Ok(epoch),
@@ -132,7 +156,8 @@ impl Reserves {
         }
     }
 
-    /// Returns when the policy's schedule opens the next epoch. `None` while one is open.
+    /// Returns when the next epoch is due, given the policy's interval in seconds. `None` while one
+    /// is open.
     pub fn due_at(&self, every_s: u64) -> Option<Timestamp> {
         match (&self.open, self.epochs) {
             (Some(_), _) => None,
@@ -141,24 +166,26 @@ impl Reserves {
         }
     }
 
+    /// Returns when the last epoch was opened. `None` before the first.
     pub const fn opened_at(&self) -> Option<Timestamp> {
         self.opened_at
     }
 
-    /// Returns what every hash of the open epoch's trees contains. `size` and `time` are the
-    /// position and time of the entry that opened the epoch.
+    /// Returns the facts that are bound into every hash of the open epoch's trees. The arguments
+    /// describe the log at the entry that opened the epoch.
     pub fn facts(&self, size: u64, log_root: Digest, time: Timestamp) -> Option<EpochFacts> {
         let number = self.open.as_ref()?.number;
         Some(EpochFacts { number, size, log_root, time, previous: self.last_root })
     }
 
-    /// Returns what all clients together are owed now of each asset. On overflow this is the highest
-    /// amount. Contains only assets that are owed to anybody.
+    /// Returns the current total liabilities per asset, omitting zeros and saturating at
+    /// [`Amount::MAX`].
     pub fn owed(&self) -> AssetAmounts {
         self.owed.iter().map(|(asset, sum)| (*asset, sum.amount())).collect()
     }
 
-    /// Notes an account's new claim. `before` is what it had, or `None` if it is new.
+    /// Updates the liabilities after an event on an account. `before` is its previous balance, or
+    /// `None` if it is new.
     pub(crate) fn record_claim(
         &mut self,
         account: AccountId,
@@ -178,7 +205,8 @@ impl Reserves {
         }
     }
 
-    /// Notes what clients are owed and what wallets hold, for an epoch that the entry at `position` opened.
+    /// Snapshots the liabilities and wallet balances for the epoch that the entry at `position`
+    /// opened.
     pub(crate) fn record_opening(
         &mut self,
         position: Position,
@@ -211,12 +239,13 @@ impl Reserve {
         (!assets.is_empty()).then_some(Self { network, assets, block: None, signature: None })
     }
 
+    /// Returns whether the wallet's key has signed for this epoch.
     pub const fn is_proven(&self) -> bool {
         self.signature.is_some()
     }
 
-    /// Notes what the wallet has on its chain. Returns `None` if an asset is missing, because then
-    /// the log is corrupt.
+    /// Records the on-chain balances. Returns `None` if an asset is missing, which means that the
+    /// log is corrupt.
     fn record_on_chain(
         &mut self,
         block: &BlockRef,
@@ -233,15 +262,15 @@ impl Reserve {
 }
 
 impl HeldAsset {
-    /// Returns what counts if the wallet's key has signed. What the chain has beyond the log
-    /// belongs to nobody, so it doesn't count.
+    /// Returns the amount that counts as reserves once the wallet's key has signed: the log's
+    /// balance minus any shortfall. An on-chain surplus belongs to no account, so it doesn't count.
     pub fn held(&self) -> Amount {
         self.ledger.saturating_sub(self.missing)
     }
 }
 
 impl Epoch {
-    /// Returns the roots of all trees, as clients' files have them.
+    /// Returns the root of each asset's tree, in the form and order of clients' proof files.
     pub fn assets(&self) -> Vec<AssetRoot> {
         let root = |(key, tree): (&Asset, &Tree)| {
             let (asset, decimals) = describe(&self.tokens, *key);
@@ -253,12 +282,13 @@ impl Epoch {
         assets
     }
 
-    /// Returns one hash for everything that is owed. `None` until the trees are committed.
+    /// Returns one hash that commits to all liabilities. `None` until the trees are committed.
     pub fn liabilities(&self) -> Option<Digest> {
         (!self.trees.is_empty()).then(|| liabilities_root(&self.assets()))
     }
 
-    /// Returns a line of JSON for each wallet. The SHA-256 of all lines is in the epoch's root.
+    /// Returns the reserves manifest: one line of JSON per wallet. The epoch's root commits to its
+    /// SHA-256 hash.
     pub fn manifest(&self) -> Vec<u8> {
         #[derive(Serialize)]
         struct Line<'a> {
@@ -266,7 +296,8 @@ impl Epoch {
             network: Network,
             assets: &'a [HeldAsset],
             block: Option<&'a BlockRef>,
-            /// SHA-256 of the signature, which would show everybody the wallet's address.
+            /// The signature's SHA-256 hash. The signature itself would reveal the wallet's
+            /// address.
             signature: Option<Digest>,
         }
         let mut lines = Vec::new();
@@ -277,14 +308,14 @@ impl Epoch {
             let network = *network;
             let block = block.as_ref();
             let line = Line { wallet, network, assets, block, signature };
-            // This doesn't fail, because the line has no maps.
+            // Serialization can't fail, because the line contains no maps.
             lines.extend(serde_json::to_vec(&line).unwrap_or_default());
             lines.push(b'\n');
         }
         lines
     }
 
-    /// Returns `None` if a sum exceeds 2^128.
+    /// Returns the liabilities and reserves per asset, or `None` if a sum overflows a `u128`.
     pub fn totals(&self) -> Option<BTreeMap<Asset, Total>> {
         let owed = self
             .owed
@@ -301,7 +332,7 @@ impl Epoch {
         Some(totals)
     }
 
-    /// Returns how many wallets have keys that have not signed.
+    /// Returns the number of wallets whose keys have not signed.
     pub fn unproven(&self) -> usize {
         self.wallets.values().filter(|reserve| !reserve.is_proven()).count()
     }
@@ -337,7 +368,8 @@ impl Epoch {
                 return refuse(format!("wallet {id} can't lack more than it held"));
             }
         }
-        // Only a wallet's first block counts, because keys may have signed for its block.
+        // Keep the first block recorded for a wallet, because its key may already have signed for
+        // that block.
         let is_new =
             |id: &WalletId| self.wallets.get(id).is_some_and(|wallet| wallet.block.is_none());
         counted.wallets.retain(|id, _| is_new(id));

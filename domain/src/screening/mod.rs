@@ -1,6 +1,11 @@
-//! The results of compliance about a transfer, a deposit or an address. The policy says which
-//! checks a transfer or deposit needs, and of each check the newest result counts. The log never
-//! says why, because it can't forget: of the evidence it has only a hash.
+//! The screening aggregate: compliance results for one transfer, deposit or address.
+//!
+//! The policy determines which checks a transfer or deposit needs, and the latest result of each
+//! check counts. Results come from the compliance server, a separate service that holds all
+//! personal data, or from compliance officers.
+//!
+//! The log can't be erased, so it never records the reason for a result, only a hash of the
+//! evidence.
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network, ProposalId,
@@ -21,92 +26,114 @@ mod tests;
 events! {
     ScreeningEvent:
 
-    /// The compliance server or compliance officers responded to a check.
+    /// The compliance server or compliance officers recorded the result of a check.
     pub struct ScreeningResult = "screening.recorded" {
+        /// The transfer, deposit or address that was screened.
         pub about: ScreeningSubject,
+        /// The check that was performed.
         pub check: ScreeningCheck,
+        /// The outcome.
         pub verdict: ScreeningVerdict,
-        /// Commitment to the evidence, which only the compliance server has.
+        /// A commitment to the evidence, which only the compliance server stores.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub record: Option<Digest>,
-        /// How the client has proven that an address is their own.
+        /// For an ownership check, the client's proof that they control the address.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub proof: Option<AddressOwnershipProof>,
+        /// The source of the result.
         pub author: ScreeningAuthor,
     }
 }
 
-/// What a result of compliance is about.
+/// The object of a screening.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ScreeningSubject {
+    /// An outgoing transfer.
     Transfer(TransferId),
+    /// An incoming deposit.
     Deposit(DepositId),
-    /// Every payment that this client makes to the address.
+    /// All withdrawals by one client to one address.
     Address {
+        /// The network of the address.
         network: Network,
-        /// In its canonical spelling.
+        /// The address in canonical form.
         address: Address,
+        /// The client who withdraws.
         client: ClientId,
     },
 }
 
-/// One question of compliance. Its text is `service:<name>`, `travel-rule`, `ownership`, `lists` or
+/// A kind of compliance check, written as `service:<name>`, `travel-rule`, `ownership`, `lists` or
 /// `observers:<number>`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScreeningCheck {
-    /// A screening service.
+    /// The external screening service with this name.
     Service(Label),
-    /// The counterparty VASP has the data that the travel rule requires, and confirmed the address.
+    /// The counterparty VASP has received the Travel Rule data and confirmed the address.
     TravelRule,
-    /// The client has proven that the address is their own.
+    /// The client has proven that they control the address.
     Ownership,
-    /// Sanctions lists. The log itself decides this. Only humans can clear a deposit whose source addresses
-    /// are listed or unknown.
+    /// Sanctions lists, which are evaluated from the log itself. Only humans can clear a deposit
+    /// whose source addresses are listed or unknown.
     Lists,
-    /// So many observers have seen it on its chain. They give no results: see [`crate::attestation`].
+    /// This many observers have verified it on chain. Observers produce attestations rather than
+    /// screening results; see [`crate::attestation`].
     Observers(u8),
 }
 
 named_enum! {
-    /// Whom a check is waiting for.
+    /// The party that a pending check is waiting for.
     pub enum Party {
         /// A screening service or the compliance server.
         Service = "service",
         /// The counterparty VASP.
         Counterparty = "counterparty",
+        /// The institution's client.
         Client = "client",
         /// Compliance officers.
         Human = "human",
     }
 }
 
+/// The outcome of a screening check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ScreeningVerdict {
+    /// The check passed.
     Clear,
+    /// The check failed.
     Refuse,
+    /// The check is pending until this party acts.
     Waiting(Party),
 }
 
-/// Shows that a client controls an address.
+/// Evidence that a client controls an address.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AddressOwnershipProof {
-    /// The address's key signed [`crate::approval_message::ownership`]. Every reader of the log can verify it.
+    /// The address's key signed [`crate::approval_message::ownership`]. Any reader of the log can
+    /// verify this.
     Message {
+        /// The time at which the client gave the proof.
         at: Timestamp,
-        /// Chosen by the compliance server.
+        /// The challenge that the compliance server chose.
         nonce: Uuid,
-        /// As the network's wallets write it.
+        /// The signature, in the format of the network's wallet software.
         signature: String,
     },
-    /// The address paid an amount that the compliance server chose. Only that server has compared it.
-    Payment { at: Timestamp, deposit: DepositId },
+    /// The address sent an amount that the compliance server chose (a Satoshi test). Only that
+    /// server has verified the amount.
+    Payment {
+    /// The time at which the client gave the proof.
+    at: Timestamp,
+    /// The deposit that carried the amount.
+    deposit: DepositId,
+    },
 }
 
 impl AddressOwnershipProof {
-    /// When the client gave it.
+    /// Returns the time at which the client gave the proof.
     pub const fn at(&self) -> Timestamp {
         match self {
             Self::Message { at, .. } | Self::Payment { at, .. } => *at,
@@ -114,36 +141,48 @@ impl AddressOwnershipProof {
     }
 }
 
+/// The source of a screening result.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ScreeningAuthor {
+    /// The compliance server.
     Server {
-        /// The result doesn't count from then on.
+        /// The time at which the result expires.
         until: Timestamp,
+        /// The signature of the compliance server's service account.
         signed: ServiceAccountSignature,
     },
-    /// Compliance officers. Their result counts until the transfer or deposit is over.
-    Officers { proposal: ProposalId },
+    /// Compliance officers. Their result remains valid until the transfer or deposit ends.
+    Officers {
+    /// The proposal that they approved.
+    proposal: ProposalId,
+    },
 }
 
-/// The newest result to each check of one transfer, deposit or address.
+/// The latest result of each check for one transfer, deposit or address.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Screening {
     about: Option<ScreeningSubject>,
     newest: BTreeMap<ScreeningCheck, NewestResult>,
 }
 
+/// The part of the latest [`ScreeningResult`] that is kept in the state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NewestResult {
+    /// The outcome.
     pub verdict: ScreeningVerdict,
+    /// The commitment to the evidence, if there is any.
     pub record: Option<Digest>,
-    /// When it was signed, and until when it counts. `None` for a result of compliance officers.
+    /// The times at which the result was signed and at which it expires. `None` for a result from
+    /// compliance officers.
     pub period: Option<(Timestamp, Timestamp)>,
-    /// The compliance server that gave it. `None` for a result of compliance officers.
+    /// The service account of the compliance server that signed it. `None` for a result from
+    /// compliance officers.
     pub service_account: Option<UserId>,
 }
 
 impl ScreeningSubject {
+    /// Returns the id of this subject's screening stream, which is derived deterministically.
     #[must_use]
     pub fn id(&self) -> ScreeningId {
         let id_of = |parts: &[&str]| ScreeningId(derived("strongroom/screening/v1", parts));
@@ -211,7 +250,7 @@ impl FromStr for ScreeningCheck {
 as_text!(ScreeningCheck);
 
 impl Party {
-    /// Who it is, for humans.
+    /// Returns a human-readable description of the party.
     pub const fn described(self) -> &'static str {
         match self {
             Self::Service => "the compliance server or a screening service",
@@ -223,6 +262,7 @@ impl Party {
 }
 
 impl ScreeningVerdict {
+    /// Returns `clear`, `refuse` or `waiting`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Clear => "clear",
@@ -231,7 +271,7 @@ impl ScreeningVerdict {
         }
     }
 
-    /// Whom it is waiting for.
+    /// Returns the party that a pending check is waiting for.
     pub const fn party(self) -> Option<Party> {
         match self {
             Self::Clear | Self::Refuse => None,
@@ -253,7 +293,8 @@ impl From<&ScreeningResult> for NewestResult {
 }
 
 impl NewestResult {
-    /// Whether it clears the check at `now`, for a rule that accepts responses up to this age.
+    /// Returns whether the result clears the check at `now`, under a rule that accepts results up
+    /// to `max_age_s` seconds old.
     pub fn clears(&self, max_age_s: u64, now: Timestamp) -> bool {
         let is_current =
             self.period.is_none_or(|(at, until)| now < until && now <= at.plus_seconds(max_age_s));
@@ -262,14 +303,17 @@ impl NewestResult {
 }
 
 impl Screening {
+    /// Returns the screened subject. `None` before the first result.
     pub const fn about(&self) -> Option<&ScreeningSubject> {
         self.about.as_ref()
     }
 
+    /// Returns the latest result of a check.
     pub fn newest(&self, check: &ScreeningCheck) -> Option<&NewestResult> {
         self.newest.get(check)
     }
 
+    /// Returns every check that has a result, with its latest one.
     pub fn all(&self) -> impl Iterator<Item = (&ScreeningCheck, &NewestResult)> {
         self.newest.iter()
     }
@@ -277,7 +321,7 @@ impl Screening {
 
 impl Aggregate for Screening {
     const KIND: &'static str = "screening";
-    /// Records a result. The caller has checked who gave it.
+    /// Records a result. The caller has authenticated its author.
     type Command = ScreeningResult;
     type Event = ScreeningEvent;
 
@@ -285,11 +329,13 @@ impl Aggregate for Screening {
         let refuse = |reason: &str| ErrorCode::ScreeningInvalid.refuse(reason);
         let new = NewestResult::from(&result);
         match self.newest(&result.check) {
-            // The compliance server repeats a result if it doesn't know whether it arrived.
+            // Idempotent, because the compliance server retries when it doesn't know whether a
+            // result arrived.
             Some(newest) if *newest == new => Ok(Vec::new()),
-            // Only a refusal can replace the result of officers, which has no period. The server's
-            // newer results can replace that refusal, like any other of its own. Officers only ever
-            // clear (`decision::screening::approve`), so there is no refusal of theirs to protect.
+            // Only a refusal can replace a result from officers, which has no validity period.
+            // Later results from the compliance server can replace that refusal like any other of
+            // its own. Officers can only clear (`decision::screening::approve`), so there is no
+            // refusal of theirs to protect.
             Some(NewestResult { verdict: ScreeningVerdict::Clear, period: None, .. })
                 if result.verdict != ScreeningVerdict::Refuse =>
             {
@@ -319,7 +365,8 @@ impl Aggregate for Screening {
     }
 }
 
-/// Whether the compliance server gave `new` before `last`, or at the same time.
+/// Returns whether both results are from the compliance server and `new` was signed no later than
+/// `last`.
 fn is_older(new: &NewestResult, last: &NewestResult) -> bool {
     match (new.period, last.period) {
         (Some((new, _)), Some((last, _))) => new <= last,

@@ -1,45 +1,51 @@
-//! What a signer says that it runs. This shows mistakes and forgotten updates. It doesn't show a hacked
-//! signer, which can lie.
+//! Build reports: a signer's signed statement of which binary and HSM it runs.
+//!
+//! Reports are self-declared. They reveal misconfiguration and missed updates, but not a
+//! compromised signer, which can lie.
 
 use crate::{Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label};
 use serde::{Deserialize, Serialize};
 
-/// A report counts for this long before and after its time, so a compromised server can't keep one for later.
+/// How far a report's timestamp may be from the log's time in either direction, in seconds. This
+/// keeps a compromised server from replaying a report later.
 pub const MAX_REPORT_AGE_S: u64 = 60;
 
-/// The longest proof of an enclave. No signature covers it, and the log keeps it for ever.
+/// The size limit for a remote attestation. No signature covers it, and the log keeps it forever.
 const MAX_ENCLAVE_PROOF_BYTES: usize = 16 * 1024;
 
-/// A signer's build and HSM.
+/// The binary and HSM that a signer runs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignerBuild {
-    /// SHA-256 of the running executable.
+    /// The SHA-256 hash of the running executable.
     pub build: Digest,
-    /// Manufacturer, model and firmware of its HSM, as PKCS#11 reports them.
+    /// The HSM's manufacturer, model and firmware, as reported through PKCS#11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<Label>,
 }
 
-/// A connected signer's signed word about what it runs.
+/// A connected signer's signed report of what it runs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BuildReport {
+    /// The reported binary and HSM.
     pub running: SignerBuild,
-    /// An enclave's proof, which contains the SHA-256 of [`crate::approval_message::build_report`].
+    /// The enclave's remote attestation, if any. It contains the SHA-256 hash of
+    /// [`crate::approval_message::build_report`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enclave: Option<Bytes>,
-    /// By the signer's clock.
+    /// The time of the report, by the signer's clock.
     pub at: Timestamp,
-    /// Ed25519 of its identity key over [`crate::approval_message::build_report`].
+    /// The identity key's Ed25519 signature over [`crate::approval_message::build_report`].
     pub signature: Bytes,
 }
 
 impl BuildReport {
-    /// Checks the report's time and size. The caller checks its signature.
+    /// Checks the report's time and size. The caller verifies its signature.
     pub(crate) fn check(&self, now: Timestamp) -> Result<(), Refusal> {
         let at = self.at;
-        // A report from the future would stay fresh for long, and would make later ones look older.
+        // A postdated report would stay fresh for too long, and would make later reports look
+        // older.
         if now >= at.plus_seconds(MAX_REPORT_AGE_S) || at >= now.plus_seconds(MAX_REPORT_AGE_S) {
             let reason = format!(
                 "the signer dated its report {at}, but the log's time is {now}: they must be less \

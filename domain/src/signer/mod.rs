@@ -1,5 +1,10 @@
-//! A signer, as the log knows it: whether the server reaches it, what it returned at its last offline session if
-//! it is offline, what it runs, and whether users trust it. Other signers depend only on the last two.
+//! The signer aggregate: what the log records about one signer.
+//!
+//! It tracks whether the server can reach the signer, its last offline session, the build that it
+//! runs, and whether it is quarantined. Other signers depend only on the last two.
+//!
+//! An *offline session* is a run of an air-gapped signer: key custodians bring it the log, unlock
+//! it, and carry its responses back to the server.
 
 use crate::{
     Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Refusal, SignerId, Timestamp, UserId,
@@ -22,114 +27,136 @@ pub use offline_session::CUSTODIANS;
 events! {
     SignerEvent:
 
-    /// The governance configuration names the signer.
+    /// The signer was added to the governance configuration.
     pub struct Enrolled = "signer.enrolled" {
-        /// What its enrollment file says that it runs.
+        /// The build stated in its enrollment file.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub running: Option<SignerBuild>,
-        /// Ed25519.
+        /// Its Ed25519 identity public key.
         pub identity_key: Bytes,
-        /// It is air-gapped, so custodians carry the log to it.
+        /// Whether it is air-gapped, so that custodians must carry the log to it.
         pub offline: bool,
     }
 
-    /// The server reached the signer, which has this log and says what it runs.
+    /// The server reached the signer, which follows this log and reported its build.
     pub struct Reached = "signer.reached" {
+        /// The signer's signed report.
         pub report: BuildReport,
     }
 
     /// The server could not reach the signer.
     pub struct Lost = "signer.lost" {
+        /// A human-readable description of the failure.
         pub reason: String,
     }
 
-    /// An officer quarantined the signer, so no other signer works with it.
+    /// A security officer quarantined the signer, so other signers no longer cooperate with it.
     pub struct Quarantined = "signer.quarantined" {
+        /// The officer who quarantined it.
         pub user: UserId,
-        /// No personal data, because the log is never erased.
+        /// The explanation. Must not contain personal data, because the log can't be erased.
         pub reason: String,
     }
 
-    /// A quorum trusts the signer again.
+    /// A quorum lifted the signer's quarantine.
     pub struct Released = "signer.released" {
+        /// The proposal that approved the release.
         pub proposal: ProposalId,
     }
 
-    /// Custodians brought the responses of an offline signer.
+    /// Custodians delivered the responses from an air-gapped signer's offline session.
     pub struct OfflineSessionCompleted = "signer.offline-session-completed" {
+        /// The air-gapped signer.
         pub signer: SignerId,
-        /// The offline session's number, counted from 1. If an offline session's responses got lost, its number is missing.
+        /// The session number, starting at 1. A number is skipped if that session's responses were
+        /// lost.
         pub number: u32,
         /// The last entry that the signer had verified.
         pub head: Head,
-        /// By the signer's clock, which the custodians confirmed.
+        /// The time of the session by the signer's clock, which the custodians confirmed.
         pub at: Timestamp,
+        /// The custodians who unlocked the signer.
         pub custodians: BTreeSet<UserId>,
-        /// The number on the sealed bag with the signer's seed words, as the custodians read it.
+        /// The serial number of the sealed bag that holds the signer's mnemonic, as read by the
+        /// custodians.
         pub seal: Label,
-        /// What the signer ran at this offline session.
+        /// The build that the signer ran during the session.
         pub running: SignerBuild,
-        /// What the signer did by itself, as if the server had ordered it.
+        /// The requests that the signer derived from the log, as if the server had sent them, each
+        /// with its response.
         pub responses: Vec<(SignerRequest, SignerResponse)>,
-        /// Ed25519 of the signer's identity key over [`crate::approval_message::offline_session`].
+        /// The identity key's Ed25519 signature over [`crate::approval_message::offline_session`].
         pub signature: Bytes,
     }
 }
 
+/// The state of one signer.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Signer {
-    /// Whether the server reaches it, as the server says.
+    /// Whether the server can reach the signer, according to the server.
     pub reach: Reachability,
-    /// What it runs, by its last report or offline session, or else by its enrollment file. `None` if it has never said so.
+    /// The build from its last report or offline session, or else from its enrollment file. `None`
+    /// if it has never reported one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<SignerBuild>,
-    /// The time of its newest recorded report, by its own clock.
+    /// The time of its latest recorded build report, by its own clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_at: Option<Timestamp>,
-    /// While this is set, other signers don't work with the signer, and sign nothing in which it
-    /// has a part.
+    /// The quarantine in force, if any. While it is set, other signers don't cooperate with this
+    /// one, and sign nothing in which it participates.
     pub quarantine: Option<Quarantined>,
-    /// The last recorded offline session of an offline signer.
+    /// The last recorded offline session of an air-gapped signer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline_session: Option<OfflineSessionCompleted>,
-    /// The number on the sealed bag with the seed words, as the offline session before `offline_session` found it. `None` if it was the
-    /// same, or if there was no earlier offline session.
+    /// The serial number of the mnemonic's sealed bag in the session before `offline_session`.
+    /// `None` if it is unchanged, or if there was no earlier session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal_before: Option<Label>,
-    /// Whether a quorum has released the signer since that offline session. Otherwise the signer refuses to work if its
-    /// disk lacks the offline session, because an older copy of a disk has forgotten what the signer signed.
+    /// Whether a quorum has released the signer from quarantine since `offline_session`.
+    ///
+    /// Unless it has, the signer refuses to work if its disk has no record of that session, because
+    /// a rolled-back disk lacks part of the signing history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pardoned: bool,
 }
 
-/// Whether the server reaches a signer.
+/// Whether the server can reach a signer.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reachability {
     /// Not in the governance configuration.
     #[default]
     Unknown,
-    /// In the governance configuration, never reached.
+    /// In the governance configuration, but not contacted yet.
     Enrolled,
+    /// The server last reported the signer as reachable.
     Active,
+    /// The server last reported the signer as unreachable.
     Unreachable,
 }
 
+/// A command to the [`Signer`] aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
+    /// Registers a new signer.
     Enroll(Enrolled),
-    /// The caller has checked the report's signature and age.
+    /// Marks the signer as reachable and records its build. The caller has verified the report's
+    /// signature and age.
     Reach(BuildReport),
+    /// Marks the signer as unreachable. Idempotent.
     Lose {
+        /// A human-readable description of the failure.
         reason: String,
     },
-    /// The caller has checked that the user is an officer.
+    /// Quarantines the signer. The caller has checked that the user is a security officer.
     Quarantine(Quarantined),
+    /// Lifts the quarantine after a quorum's approval.
     Release(Released),
-    /// The caller has checked the signature.
+    /// Records an offline session. The caller has verified its signature.
     OfflineSession(OfflineSessionCompleted),
 }
 
 impl Signer {
+    /// Returns the name of the signer's state: `quarantined`, or else its reachability.
     pub const fn name(&self) -> &'static str {
         if self.quarantine.is_some() {
             return "quarantined";
@@ -147,7 +174,8 @@ impl Signer {
         if is_same && self.reach == Reachability::Active {
             return Ok(Vec::new());
         }
-        // Otherwise a compromised server could undo an update with a report from just before it.
+        // Otherwise a compromised server could hide an update by replaying a report from just
+        // before it.
         if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
             let at = report.at;
             let reason = format!("the report is of {at}, but the log has one of {newest} already");
@@ -161,7 +189,7 @@ impl Signer {
         completed_session: OfflineSessionCompleted,
     ) -> Result<Vec<SignerEvent>, Refusal> {
         match &self.offline_session {
-            // The custodians scanned the QR codes with its responses twice.
+            // Idempotent, in case the custodians scan the QR codes with the responses twice.
             Some(last) if *last == completed_session => Ok(Vec::new()),
             Some(last) if last.number >= completed_session.number => {
                 let reason = format!(

@@ -1,15 +1,19 @@
-//! A signing session with an offline signer. Two custodians unlocked it, it did what its own copy of the log
-//! asked of it, and they brought its responses to the server.
+//! Looks up the responses recorded from an air-gapped signer's offline session.
+//!
+//! In such a session, two key custodians unlock the signer, it performs the work that its own copy
+//! of the log calls for, and the custodians carry its responses to the server. The server then
+//! matches its requests against those responses.
 
 use super::OfflineSessionCompleted;
 use crate::protocol::{SignerRequest, SignerResponse};
 
-/// How many custodians it takes to unlock an offline signer. One isn't enough, and three would be locked out more
-/// often.
+/// The number of custodians required to unlock an air-gapped signer. One would give no dual
+/// control, and requiring three would make lockouts more frequent.
 pub const CUSTODIANS: usize = 2;
 
 impl OfflineSessionCompleted {
-    /// Returns the signer's response to a request. `None` if it has to be asked at its next offline session.
+    /// Returns the recorded response to a request, or `None` if the request must wait for the next
+    /// offline session.
     pub fn response_to(&self, request: &SignerRequest) -> Option<&SignerResponse> {
         self.responses
             .iter()
@@ -18,8 +22,9 @@ impl OfflineSessionCompleted {
     }
 }
 
-/// Whether both requests ask for the same. The server chooses a session and repeats broadcasts, which
-/// change nothing in the rounds that an offline signer takes part in.
+/// Returns whether two requests are equivalent. Protocol steps are compared only by purpose and
+/// round: the server's session id and relayed broadcasts don't affect the rounds in which an
+/// air-gapped signer participates.
 fn is_same(recorded: &SignerRequest, request: &SignerRequest) -> bool {
     match (recorded, request) {
         (

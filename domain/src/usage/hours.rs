@@ -1,4 +1,8 @@
-//! Sums of transfers by the hour. Their memory depends on how long they are kept, and not on the number of transfers.
+//! Hourly buckets of transfer totals, the storage behind [`Usage`](super::Usage) and velocity
+//! limits.
+//!
+//! Memory use depends on the retention period, not on the number of transfers. Hours are numbered
+//! from the Unix epoch.
 
 use crate::{Amount, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -6,22 +10,25 @@ use std::ops::Range;
 
 const HOUR_MICROS: u64 = 3_600_000_000;
 
-/// Sums over transfers.
+/// Totals over a set of transfers.
 ///
-/// They saturate, but no chain has 2^128 base units.
+/// The sums saturate instead of overflowing, which is harmless because no chain has 2^128 base
+/// units.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Tally {
+    /// The number of transfers.
     pub transfers: u64,
-    /// In base units.
+    /// The total amount, in base units.
     pub amount: Amount,
-    /// In minor units of the currency, at the price of each request.
+    /// The total value in minor units of the pricing currency, each transfer at its price when
+    /// requested.
     pub value: Amount,
-    /// Base units of transfers without a price.
+    /// The part of `amount` that had no price, and so is not included in `value`.
     pub unpriced: Amount,
 }
 
 impl Tally {
-    /// One transfer. `value` is `None` if there was no price.
+    /// Returns the tally of a single transfer. `value` is `None` if no price was available.
     pub fn one(amount: Amount, value: Option<Amount>) -> Self {
         let unpriced = if value.is_some() { Amount::ZERO } else { amount };
         Self { transfers: 1, amount, value: value.unwrap_or_default(), unpriced }
@@ -48,27 +55,28 @@ impl Tally {
     }
 }
 
-/// Returns the hour of a time, counted from 1970.
+/// Returns the number of the hour that contains `time`, counted from the Unix epoch.
 pub(crate) const fn hour_of(time: Timestamp) -> u64 {
     time.micros() / HOUR_MICROS
 }
 
-/// Returns the start of a window that ends at `at`. Only requests after the start are in the window.
+/// Returns the exclusive start of the window of `window_s` seconds that ends at `at`.
 pub(super) const fn window_start(at: Timestamp, window_s: u64) -> Timestamp {
     Timestamp::from_micros(at.micros().saturating_sub(window_s.saturating_mul(1_000_000)))
 }
 
-/// Returns the hour in which a window begins, one microsecond after its start.
+/// Returns the hour that contains a window's first instant, one microsecond after its exclusive
+/// start.
 pub(super) const fn first_hour(window_start: Timestamp) -> u64 {
     window_start.micros().saturating_add(1) / HOUR_MICROS
 }
 
-/// The sums of the hours with transfers, in order.
+/// Tallies by hour, in ascending order. Hours without transfers are omitted.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Hours(pub(super) Vec<(u64, Tally)>);
 
 impl Hours {
-    /// Counts a transfer in the last hour, or in a later one.
+    /// Adds a transfer. `hour` must not be earlier than the last hour added.
     pub(super) fn add(&mut self, hour: u64, tally: Tally) {
         if let Some((last, sum)) = self.0.last_mut()
             && *last == hour
@@ -76,12 +84,12 @@ impl Hours {
             *sum = sum.plus(tally);
             return;
         }
-        // Most clients pay seldom, so no room is kept for more hours.
+        // Most clients withdraw rarely, so avoid allocating spare capacity.
         self.0.reserve_exact(1);
         self.0.push((hour, tally));
     }
 
-    /// Stops counting a transfer of this hour. Ignores one that was forgotten.
+    /// Subtracts a transfer from its hour. Does nothing if that hour has been pruned.
     pub(super) fn free(&mut self, hour: u64, tally: Tally) {
         if let Some((_, sum)) =
             self.0.iter_mut().rev().find(|(counted_hour, _)| *counted_hour == hour)
@@ -90,14 +98,14 @@ impl Hours {
         }
     }
 
-    /// Adds up some hours.
+    /// Returns the total over a range of hours.
     pub(super) fn sum(&self, hours: Range<u64>) -> Tally {
         let latest_first = self.0.iter().rev().skip_while(|(hour, _)| *hour >= hours.end);
         let in_range = latest_first.take_while(|(hour, _)| *hour >= hours.start);
         in_range.fold(Tally::default(), |sum, (_, tally)| sum.plus(*tally))
     }
 
-    /// Forgets the hours before `first`. Returns whether any are left.
+    /// Drops the hours before `first`. Returns whether any remain.
     pub(super) fn forget(&mut self, first: u64) -> bool {
         self.0.retain(|(hour, _)| *hour >= first);
         !self.0.is_empty()

@@ -1,6 +1,10 @@
-//! Late requests, which reached a signer more than a minute after their dates. A compromised server could
-//! have held them back, so that all of them fit into limits over time. So the signer counts them from
-//! when it is certain that they existed.
+//! Protects velocity limits against backdated requests.
+//!
+//! A request is *late* if it reached a signer more than a minute after its timestamp in the log. A
+//! compromised server could withhold many requests whose timestamps are spread out so that each
+//! fits the limits, and then release them all at once. Each signer therefore keeps its own
+//! [`LateRequests`], and counts a late request from the earliest time at which it is known to have
+//! existed.
 
 use super::{
     CountedFor, CountedRequest, KEEP_S, Tally, Usage,
@@ -13,32 +17,39 @@ use std::collections::BTreeMap;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct LateRequest {
     requested: CountedRequest,
+    /// The position of the request's log entry.
     position: u64,
+    /// The timestamp of that entry, as claimed by the server.
     dated: Timestamp,
-    /// Since when the request existed for certain.
+    /// The earliest time at which the request is known to have existed.
     from: Timestamp,
 }
 
-/// The late requests, by their number among all requests that were counted.
+/// The requests that reached one signer late, which count toward velocity limits beyond their
+/// timestamps.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LateRequests {
+    /// Keyed by sequence number. See [`Usage::number`].
     all: BTreeMap<u64, LateRequest>,
+    /// The key in `all` of each transfer.
     numbers: BTreeMap<TransferId, u64>,
 }
 
-/// An entry as a signer saw it.
+/// The claimed and the observed time of a log entry, from one signer's point of view.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SeenAt {
+    /// The entry's position in the log.
     pub position: u64,
-    /// Its date in the log.
+    /// The entry's timestamp, as claimed by the server.
     pub dated: Timestamp,
-    /// Since when it existed for certain.
+    /// The earliest time at which the entry is known to have existed.
     pub from: Timestamp,
 }
 
 impl LateRequests {
-    /// Adds a request that was just counted. Ignores one that wasn't. Forgets those that no window
-    /// needs at `now`.
+    /// Records a late request that `usage` has just counted, or ignores it if `usage` has not.
+    ///
+    /// Also prunes the requests that no window can reach at `now`.
     pub fn note(
         &mut self,
         usage: &Usage,
@@ -58,8 +69,11 @@ impl LateRequests {
         self.all.insert(number, LateRequest { requested, position, dated, from });
     }
 
-    /// Notes when entries existed, as `known_by` says for a position. A request is not late any more if its
-    /// date is close enough to that, as `is_prompt` decides. Returns whether anything changed.
+    /// Applies evidence that entries existed earlier than previously known. Returns whether
+    /// anything changed.
+    ///
+    /// `known_by` returns the time by which the entry at a position provably existed. A request
+    /// stops being late if `is_prompt`, given its timestamp and that time, finds them close enough.
     pub fn prove(
         &mut self,
         known_by: impl Fn(u64) -> Option<Timestamp>,
@@ -80,33 +94,38 @@ impl LateRequests {
         has_changed
     }
 
-    /// Returns since when a request existed for certain, if it is late.
+    /// Returns the earliest time at which a late request is known to have existed, or `None` if it
+    /// is not late.
     pub fn from(&self, transfer: TransferId) -> Option<Timestamp> {
         self.all.get(self.numbers.get(&transfer)?).map(|request| request.from)
     }
 
-    /// Stops counting a request that came to nothing.
+    /// Stops counting a request that ended without any signed payment.
     pub fn free(&mut self, transfer: TransferId) {
         if let Some(number) = self.numbers.remove(&transfer) {
             self.all.remove(&number);
         }
     }
 
-    /// Trusts all dates again.
+    /// Removes all late requests, so that their timestamps in the log are trusted again.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
 
+    /// Returns the number of late requests.
     pub fn len(&self) -> usize {
         self.all.len()
     }
 
+    /// Returns whether there are no late requests.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// Returns what counts in the window of [`Usage::within`], besides the requests that are dated
-    /// in its hours. If `before` is the number of a request, only earlier ones are included.
+    /// Returns the late requests to add to the result of [`Usage::within`]: those timestamped
+    /// before the window's first hour, but first known to exist after its start.
+    ///
+    /// If `before` is a request's sequence number, only earlier requests are included.
     pub fn within<'a>(
         &'a self,
         group: &'a CountedFor,
@@ -118,7 +137,7 @@ impl LateRequests {
         let first = first_hour(start);
         let earlier = self.all.range(..before.unwrap_or(u64::MAX)).map(|(_, request)| request);
         earlier
-            // All dates from the first hour on are in the window already.
+            // `Usage::within` already counts everything timestamped from the first hour on.
             .filter(move |request| hour_of(request.requested.time) < first && request.from > start)
             .filter(move |request| request.requested.counts_for(group))
             .map(|request| {

@@ -1,7 +1,12 @@
-//! Adds up requests by the hour, so that limits over rolling windows take a few steps and little memory, however many
-//! requests there were. The hour in which a window begins counts as a whole, so a limit never counts too little.
+//! Rolling totals of requested transfers, against which the policy evaluates velocity limits.
 //!
-//! Limits count requests and not payments. Otherwise many requests of the same moment would all fit into one limit.
+//! Requests are summed in hourly buckets for each *group* (a wallet, client, destination,
+//! initiator, or everything), so evaluating a window takes little time and memory regardless of
+//! volume. The hour in which a window starts counts in full, so a limit may overcount but never
+//! undercounts.
+//!
+//! Limits count requests rather than completed payments. Otherwise many concurrent requests would
+//! each fit within the same limit.
 
 mod hours;
 mod late;
@@ -21,13 +26,16 @@ use std::{
     ops::Bound,
 };
 
-/// How long a request can matter at most: the largest window (31 days) before the oldest request that can
-/// still be signed (open for 30 days, then waiting for 30), and a day.
+/// The longest time for which a request can affect a limit, in seconds.
+///
+/// The oldest request that can still be signed was open for 30 days and then time-locked for 30.
+/// The largest window reaches back another 31 days, and one day is added as a margin.
 pub const KEEP_S: u64 = 92 * 86_400;
-/// The largest window (31 days), and a day.
+/// The largest window (31 days) plus a one-day margin, in hours.
 const WINDOW_HOURS: u64 = 32 * 24;
 
-/// The most clients and destinations without an open transfer that [`Usage::groups`] lists, because its callers look at each.
+/// Caps the clients and destinations without an open transfer that [`Usage::groups`] returns,
+/// because its callers examine each one.
 const MAX_LISTED_GROUPS: usize = 2_000;
 
 #[cfg(test)]
@@ -41,35 +49,48 @@ mod tests;
 #[cfg(test)]
 mod late_tests;
 
-/// Whose transfers are added up.
+/// A group of transfers that a velocity limit totals together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum CountedFor {
+    /// Transfers from one wallet.
     Wallet(WalletId),
+    /// Transfers for one client.
     Client(ClientId),
+    /// Transfers to one address.
     Destination(Network, Address),
+    /// Transfers requested by one user.
     Initiator(UserId),
+    /// All transfers.
     All,
 }
 
-/// A request that the policy allowed.
+/// The fields of a policy-allowed request that matter to velocity limits.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CountedRequest {
+    /// The requested transfer.
     pub transfer: TransferId,
-    /// When it was requested.
+    /// The timestamp of the request's log entry.
     pub time: Timestamp,
+    /// The paying wallet.
     pub wallet: WalletId,
+    /// The client that owns the paying account.
     pub client: ClientId,
+    /// The network of the wallet and the destination.
     pub network: Network,
+    /// The payee's address.
     pub destination: Address,
+    /// The user who requested the transfer.
     pub initiator: UserId,
+    /// The asset. For an NFT, the collection without the item ID.
     pub asset: Asset,
+    /// The amount in base units.
     pub amount: Amount,
-    /// In minor units of the currency, if there was a price.
+    /// The value in minor units of the pricing currency, if a price was available.
     pub value: Option<Amount>,
 }
 
 impl CountedRequest {
-    /// Returns what an entry with this date requests.
+    /// Extracts the request from its event. `time` is the timestamp of the event's log entry.
     pub fn from_event(requested: &crate::transfer::Requested, time: Timestamp) -> Self {
         let crate::transfer::Requested { intent, initiator, client, decision, .. } = requested;
         Self {
@@ -99,10 +120,10 @@ impl CountedRequest {
     }
 }
 
-/// A counted transfer that isn't over.
+/// A counted transfer that is still in progress, and so may be released or re-evaluated.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct OpenRequest {
-    /// Its number among all requests that were ever counted.
+    /// Its sequence number among all requests ever counted.
     number: u64,
     hour: u64,
     asset: Asset,
@@ -110,33 +131,36 @@ struct OpenRequest {
     groups: Vec<CountedIn>,
 }
 
-/// A group in which a transfer counts.
+/// A group in which an open transfer is counted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct CountedIn {
     group: CountedFor,
-    /// What the group had requested before it in the same hour. If the policy changes, the transfer is judged again, and
-    /// later requests must not count against it.
+    /// The group's totals in the same hour before this transfer. A policy change re-evaluates the
+    /// transfer, and later requests must not count against it then.
     earlier: Vec<(Asset, Tally)>,
 }
 
-/// The sums of recent requests, without those that came to nothing.
+/// Hourly totals of recent requests by group, excluding those that ended without any signed
+/// payment.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Usage {
-    /// By group, the sums of each asset. A list, because most groups have one asset, and a map has room for eleven.
+    /// The hourly totals by group and asset. Assets are in a `Vec` because most groups have only
+    /// one, whereas a `BTreeMap` node allocates room for eleven.
     #[serde(with = "as_list")]
     sums: BTreeMap<CountedFor, Vec<(Asset, Hours)>>,
-    /// The number of all requests that were ever counted.
+    /// The number of requests ever counted.
     counted: u64,
-    /// The hour of the last request.
+    /// The hour of the latest request.
     hour: u64,
     open: BTreeMap<TransferId, OpenRequest>,
-    /// The open requests by their hour, to find the oldest.
+    /// The open requests ordered by hour, for finding the oldest.
     open_since: BTreeSet<(u64, TransferId)>,
-    /// The group whose old sums were forgotten last.
+    /// The cursor of incremental pruning: the group that was pruned last.
     tidied: Option<CountedFor>,
 }
 
 impl CountedFor {
+    /// Returns the kind of limit that applies to this group.
     pub const fn per(&self) -> LimitPer {
         match self {
             Self::Wallet(_) => LimitPer::Wallet,
@@ -149,13 +173,16 @@ impl CountedFor {
 }
 
 impl Usage {
-    /// Every group with recent transfers. If there are too many, some clients and destinations without an open transfer
-    /// are left out. [`Self::lists_all_groups`] says whether that happens.
+    /// Returns the groups with recent transfers.
+    ///
+    /// If there are too many, some clients and destinations without an open transfer are omitted.
+    /// See [`Self::lists_all_groups`].
     pub fn groups(&self) -> BTreeSet<CountedFor> {
         let is_many = |group: &&CountedFor| {
             matches!(group, CountedFor::Client(_) | CountedFor::Destination(..))
         };
-        // In the order of the map, these are between wallets and initiators.
+        // Clients and destinations sort between wallets and initiators, so the remaining groups are
+        // at the two ends of the map.
         let first = self.sums.keys().take_while(|group| !is_many(group));
         let last = self.sums.keys().rev().take_while(|group| !is_many(group));
         let open = self.open.values().flat_map(|request| &request.groups);
@@ -163,12 +190,12 @@ impl Usage {
         first.chain(last).chain(recent).chain(open.map(|counted| &counted.group)).cloned().collect()
     }
 
-    /// Returns `false` if [`Self::groups`] may leave some out.
+    /// Returns `false` if [`Self::groups`] may omit some groups.
     pub fn lists_all_groups(&self) -> bool {
         self.sums.len() <= MAX_LISTED_GROUPS
     }
 
-    /// Counts a transfer. Must be called in the order of the log.
+    /// Counts a request in each of its groups. Must be called in log order.
     pub fn count(&mut self, requested: CountedRequest) {
         let CountedRequest { transfer, asset, time, .. } = requested;
         let tally = Tally::one(requested.amount, requested.value);
@@ -187,7 +214,7 @@ impl Usage {
         self.open.insert(transfer, open);
     }
 
-    /// Counts an amount that has already moved, so that it is never freed or judged again.
+    /// Counts an amount that has already moved, and so is never released or re-evaluated.
     pub(crate) fn count_final(
         &mut self,
         groups: impl IntoIterator<Item = CountedFor>,
@@ -201,12 +228,14 @@ impl Usage {
         }
     }
 
-    /// Returns the hour in which something at `time` counts, and prunes old sums if that hour is new.
+    /// Advances the current hour to `time` and returns it. Prunes some old totals whenever the hour
+    /// changes.
     fn advance_to(&mut self, time: Timestamp) -> u64 {
-        // The audit refuses a log whose time runs backwards, but the sums must not depend on that.
+        // The log audit rejects timestamps that go backwards, but the totals must not rely on that.
         if hour_of(time) > self.hour {
             self.hour = hour_of(time);
-            // Each group's turn comes once a day, because no request should wait for all of them.
+            // Prune 1/24 of the groups per hour: each is visited about once a day, and no single
+            // request has to wait for all of them.
             for _ in 0..=self.sums.len() / 24 {
                 self.tidy_next_group();
             }
@@ -214,7 +243,7 @@ impl Usage {
         self.hour
     }
 
-    /// Adds a transfer to the sums of a group.
+    /// Adds a transfer to a group's totals for the current hour.
     fn add(&mut self, group: CountedFor, asset: Asset, tally: Tally) -> CountedIn {
         let hour = self.hour;
         let sums = self.sums.entry(group.clone()).or_default();
@@ -232,10 +261,11 @@ impl Usage {
         CountedIn { group, earlier }
     }
 
-    /// Forgets in the next group what no window can reach any more, and the whole group if nothing is left.
+    /// Prunes the next group's hours that no window can reach, and removes the group if it becomes
+    /// empty.
     fn tidy_next_group(&mut self) {
-        // An open request may be judged again, so what its window reaches stays, but never longer than
-        // `KEEP_S`.
+        // An open request may be re-evaluated, so keep the hours that its window covers, but never
+        // longer than `KEEP_S`.
         let oldest = self.open_since.first().map_or(self.hour, |(hour, _)| *hour);
         let needed = oldest.saturating_sub(WINDOW_HOURS);
         let first = needed.max(self.hour.saturating_sub(KEEP_S / 3_600));
@@ -257,7 +287,8 @@ impl Usage {
         Some(request)
     }
 
-    /// Stops counting a transfer that came to nothing. Ignores one that was never counted.
+    /// Releases the usage of a transfer that ended without any signed payment. Ignores a transfer
+    /// that was never counted.
     pub fn free(&mut self, transfer: TransferId) {
         let Some(OpenRequest { hour, asset, tally, groups, .. }) = self.close(transfer) else {
             return;
@@ -270,14 +301,17 @@ impl Usage {
         }
     }
 
-    /// Notes that the transfer is over and may have paid, so it counts as long as a window reaches it.
+    /// Marks a transfer as ended and possibly paid. It keeps counting for as long as a window
+    /// covers it.
     pub fn settle(&mut self, transfer: TransferId) {
         self.close(transfer);
     }
 
-    /// Adds up, by asset, the requests of the hours that have a part after `at` − `window_s`. If `transfer` is
-    /// counted in this group itself, only requests before it are included. Those that have come to nothing since are
-    /// not, except those of the same hour.
+    /// Returns the group's totals by asset over every hour that extends past `at` − `window_s`.
+    ///
+    /// If `transfer` is itself open and counted in this group, only the requests before it are
+    /// included. Of those, requests that have since been released are excluded, unless they are
+    /// from the same hour as `transfer`.
     pub fn within(
         &self,
         group: &CountedFor,
@@ -301,12 +335,13 @@ impl Usage {
         })
     }
 
-    /// Returns a transfer's number among all that were ever counted. `None` once it is over.
+    /// Returns a transfer's sequence number among all requests ever counted, or `None` once it has
+    /// ended.
     pub fn number(&self, transfer: TransferId) -> Option<u64> {
         self.open.get(&transfer).map(|request| request.number)
     }
 
-    /// Whether the transfer is counted and not over.
+    /// Returns whether the transfer is counted and still in progress.
     pub fn counts(&self, transfer: TransferId) -> bool {
         self.open.contains_key(&transfer)
     }

@@ -1,6 +1,7 @@
 //! Solidity interfaces of the token contracts on EVM networks and Tron, limited to what the node clients use.
 //!
-//! Signers don't link this crate. The call data that they sign is encoded in [`strongroom_chains`].
+//! These bindings decode event logs and encode read-only calls. Signers don't link this crate: the
+//! calldata that they sign is encoded in [`strongroom_chains`].
 
 use crate::hash::Hash;
 use alloy_primitives::B256;
@@ -48,7 +49,8 @@ sol! {
     }
 }
 
-/// Converts a log's topics for alloy's decoders. Every [`Hash`](struct@Hash) of a response is a valid topic.
+/// Converts an event log's topics for alloy's decoders. Any [`Hash`](struct@Hash) parsed from a
+/// response is a valid topic.
 pub(crate) fn parse_topics(topics: &[Hash]) -> Option<Vec<B256>> {
     topics.iter().map(|Hash(topic)| topic.parse().ok()).collect()
 }

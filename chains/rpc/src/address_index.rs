@@ -1,5 +1,8 @@
-//! The deposit addresses of one network and their accounts. Change addresses are not among them,
-//! because a payment to one is nobody's deposit.
+//! An in-memory index from one network's deposit addresses to their wallets and accounts.
+//!
+//! The server's deposit scanner and observers (independent services that check the event log
+//! against their own nodes) use it to find deposits in a block. It is a cache of the log's
+//! [`State`]. Change addresses are not indexed, because a payment to one is not a client deposit.
 
 use crate::{ChainNode, IncomingPayment, NodeError, ReadState, ScannedBlock};
 use std::collections::{BTreeMap, HashMap};
@@ -14,23 +17,26 @@ struct Owner {
     account: AccountId,
 }
 
+/// Maps a network's deposit addresses to the wallet and account that own them.
 pub struct AddressIndex {
     network: Network,
     owners: HashMap<Address, Owner>,
-    /// For each wallet, the index of the first deposit address that isn't known here.
+    /// For each wallet, the derivation index of the first deposit address not yet indexed.
     next: BTreeMap<WalletId, u32>,
 }
 
 impl AddressIndex {
+    /// Creates an empty index. [`Self::refresh`] fills it.
     pub fn new(network: Network) -> Self {
         Self { network, owners: HashMap::new(), next: BTreeMap::new() }
     }
 
+    /// Returns whether no address is indexed.
     pub fn is_empty(&self) -> bool {
         self.owners.is_empty()
     }
 
-    /// Adds the addresses that were derived since the last call.
+    /// Indexes the deposit addresses derived since the last call.
     pub fn refresh(&mut self, state: &State) {
         for (id, wallet) in &state.wallets {
             let Ok(active_wallet) = wallet.active() else { continue };
@@ -48,7 +54,8 @@ impl AddressIndex {
         }
     }
 
-    /// Reads a block with its payments to these addresses. `None` if the chain has none at this height.
+    /// Fetches the block at `height` and extracts its payments to deposit addresses, refreshing the
+    /// index as needed. Returns `None` in the same cases as [`ChainNode::block`].
     pub async fn read_block(
         &mut self,
         log: &impl ReadState,
@@ -57,7 +64,8 @@ impl AddressIndex {
     ) -> Result<Option<ScannedBlock>, NodeError> {
         let mut is_fresh = false;
         let mut is_ours = |address: &Address| {
-            // One refresh is enough: an address that is paid in this block was given out before the node returned it.
+            // One refresh is enough: any address paid in this block was issued before the node
+            // returned the block.
             if !is_fresh {
                 log.read_state(|state| self.refresh(state));
                 is_fresh = true;
@@ -68,7 +76,8 @@ impl AddressIndex {
         node.block(height, &tokens, &mut is_ours).await
     }
 
-    /// Returns the deposit that the log should have for a payment. `None` if it pays no deposit address.
+    /// Converts an incoming payment into the deposit that the event log should record for it.
+    /// Returns `None` unless it pays the deposit address of an active account.
     pub fn deposit(
         &self,
         state: &State,

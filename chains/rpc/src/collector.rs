@@ -1,4 +1,5 @@
-//! Collects the payments to our addresses while a client reads a block.
+//! Accumulates the payments to our addresses while a node client parses a block, and builds the
+//! resulting [`ScannedBlock`].
 
 use crate::{IncomingPayment, IsOurs, ScannedBlock};
 use std::collections::BTreeSet;
@@ -8,12 +9,14 @@ use strongroom_domain::{
     deposit::{BlockRef, DepositOrigin},
 };
 
+/// The inputs and the partial result of scanning one block.
 pub(crate) struct PaymentCollector<'a> {
     pub(crate) network: Network,
+    /// The tokens that the policy lists. Only these are credited.
     pub(crate) tokens: &'a Tokens,
     pub(crate) is_ours: IsOurs<'a>,
     pub(crate) arrivals: Vec<IncomingPayment>,
-    /// Contracts that logged a payment to us in a token that nobody has admitted.
+    /// Contracts that logged a transfer to us of a token that the policy doesn't list.
     pub(crate) ignored: BTreeSet<Address>,
 }
 
@@ -22,7 +25,8 @@ impl<'a> PaymentCollector<'a> {
         Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
     }
 
-    /// Adds a payment to one of our addresses. `place` and `source_addresses` as in [`IncomingPayment`].
+    /// Records a payment. The caller must have checked that the recipient is ours. `place` and
+    /// `source_addresses` are as in [`IncomingPayment`].
     pub(crate) fn add(
         &mut self,
         paid: Payment,

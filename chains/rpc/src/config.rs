@@ -1,4 +1,8 @@
-//! The `[[nodes]]` section that the custody server and observers share.
+//! The `[[nodes]]` configuration section, shared by the custody server and observers, and the
+//! construction of node clients from it.
+//!
+//! The *gate* is `strongroom-lightning-gate`, the service in front of our Lightning node. It is
+//! configured here like any other node.
 
 use std::{
     collections::BTreeMap,
@@ -12,39 +16,45 @@ use strongroom_domain::{Network, governance::TlsPublicKey};
 
 use crate::{ChainNode, Credentials, Endpoint, connect};
 
-/// How to reach the node of one network.
+/// The connection and scanning settings for one network's node.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
+    /// The network that the node serves. Each network can have only one entry.
     pub network: Network,
-    /// The URL of the RPC interface, without a password.
+    /// The URL of the RPC interface. Must not contain credentials.
     pub url: String,
-    /// Bitcoin Core's file `.cookie`.
+    /// The path of Bitcoin Core's `.cookie` file.
     pub cookie_file: Option<PathBuf>,
-    /// The key that `strongroom-lightning-gate init` printed. The server shows the gate the same key as signers.
+    /// For Lightning: the gate's TLS public key, as printed by `strongroom-lightning-gate init`.
+    /// The server authenticates to the gate with the same key as to signers.
     pub gate_key: Option<TlsPublicKey>,
-    /// Instead of `cookie_file`, with `password_file`.
+    /// The RPC user name, used with `password_file` instead of `cookie_file`. For REST APIs, the
+    /// name of the header that carries the API key.
     pub user: Option<String>,
+    /// The path of a file whose first line is the password for `user`.
     pub password_file: Option<PathBuf>,
-    /// Deposits are searched from this height on. It must not be higher than the tip when the network's
-    /// first wallet is created. Default: 0, which is slow.
+    /// The height at which deposit scanning starts. It must not exceed the tip at the time the
+    /// network's first wallet is created. Defaults to 0, which is slow.
     #[serde(default)]
     pub birth_height: u64,
-    /// On networks with UTXOs, approved payments of a wallet wait this long for others, and then share one transaction.
-    /// If it is missing, each has its own.
+    /// On UTXO networks, how many milliseconds a wallet's approved withdrawals wait to be batched
+    /// into one transaction. If unset, each gets its own transaction.
     pub batch_ms: Option<u64>,
 }
 
-/// A `[[nodes]]` entry from which no client can be created.
+/// An invalid `[[nodes]]` entry.
 #[derive(Debug, thiserror::Error)]
 #[error("[[nodes]] {network}: {reason}")]
 pub struct NodeConfigError {
+    /// The entry's network.
     pub network: Network,
+    /// What is wrong with the entry.
     pub reason: String,
 }
 
 impl NodeConfig {
-    /// Makes relative paths begin at `base`.
+    /// Resolves the relative paths of the credential files against `base`.
     pub fn below(&mut self, base: &Path) {
         let paths = [&mut self.cookie_file, &mut self.password_file];
         for path in paths.into_iter().flatten() {
@@ -52,8 +62,13 @@ impl NodeConfig {
         }
     }
 
-    /// Creates the clients of these nodes, without connecting yet. `pin` turns a `gate_key` into the settings for
-    /// TLS.
+    /// Creates a client for each entry, without connecting. `pin` builds the TLS configuration that
+    /// pins a `gate_key`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an entry has an invalid URL or combination of credentials, has a `gate_key` without
+    /// HTTPS, or repeats a network.
     pub fn clients(
         configured: &[Self],
         pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, String>,
@@ -65,7 +80,8 @@ impl NodeConfig {
             let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
             let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
             if let Some(gate_key) = node.gate_key {
-                // Without TLS, nothing would compare the key, and anybody could respond for the gate.
+                // Without TLS the key would never be verified, and an attacker could impersonate
+                // the gate.
                 if !node.url.starts_with("https://") {
                     return Err(refuse("with a gate_key, url must begin with https://".to_owned()));
                 }

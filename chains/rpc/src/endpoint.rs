@@ -1,4 +1,6 @@
-//! The address and the login of a node. Contains the path of the password file, not the password.
+//! A node's URL, credentials and timeout, from which a client is created.
+//!
+//! An [`Endpoint`] holds only the path of the password file. The password is read for each call.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,33 +12,38 @@ use zeroize::Zeroizing;
 
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 
+/// Why a node's URL is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
+    /// The string is not a URL.
     #[error("the node's address is not a URL: expected one like http://127.0.0.1:18443")]
     NotAUrl,
+    /// The scheme is neither `http` nor `https`.
     #[error("the node's address must begin with http:// or https://")]
     Scheme,
-    /// Credentials in a URL would appear in program logs and process lists.
+    /// The URL contains a user name or password, which would leak into logs and process lists.
     #[error("the node's address contains credentials: configure a cookie or password file instead")]
     CredentialsInUrl,
 }
 
-/// How to log in to a node. Files are read for each call, because nodes write a new cookie at each
-/// start.
+/// How to authenticate to a node. Files are reread for each call, because nodes write a new cookie
+/// whenever they start.
 #[derive(Debug, Clone)]
 pub enum Credentials {
-    /// For nodes without a login, such as anvil or a local Ethereum node.
+    /// No authentication, as with anvil or a local Ethereum node.
     None,
     /// Bitcoin Core's `.cookie`: one line `user:password`.
     CookieFile(PathBuf),
+    /// HTTP basic authentication for JSON-RPC, or an API key header for REST APIs.
     PasswordFile {
-        /// The user's name. For nodes without JSON-RPC, the name of the header that has the password.
+        /// The user name, or for REST APIs the name of the header that carries the password.
         user: String,
-        /// Has the password on its first line. Only the server should be able to read it.
+        /// A file whose first line is the password. Only the server should be able to read it.
         file: PathBuf,
     },
 }
 
+/// Where and how to connect to a node. Its `Debug` output shows only the host and port.
 #[derive(Clone)]
 pub struct Endpoint {
     pub(crate) url: reqwest::Url,
@@ -46,10 +53,10 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// An HTTP or HTTPS address, with a time limit of 30 seconds for each call.
+    /// Creates an endpoint for an HTTP or HTTPS URL, with a timeout of 30 seconds per call.
     ///
-    /// HTTPS trusts only public certificate authorities. A node with its own certificate, which is
-    /// btcd's default, must run on the same host with `--notls`, or behind a proxy.
+    /// HTTPS trusts only public certificate authorities. A node with a self-signed certificate,
+    /// which is btcd's default, must run on the same host with `--notls`, or behind a proxy.
     pub fn new(url: &str, credentials: Credentials) -> Result<Self, EndpointError> {
         let url = reqwest::Url::parse(url).map_err(|_| EndpointError::NotAUrl)?;
         if !matches!(url.scheme(), "http" | "https") {
@@ -61,22 +68,23 @@ impl Endpoint {
         Ok(Self { url, credentials, time_limit: DEFAULT_TIME_LIMIT, tls: None })
     }
 
-    /// Sets the time limit for a call, including its repetitions and the pauses between them.
-    /// Operations with several calls, such as a search through blocks, can take longer.
+    /// Sets the timeout for one call, including retries and backoff. Operations that make several
+    /// calls, such as a search through blocks, can take longer.
     #[must_use]
     pub fn with_time_limit(mut self, limit: Duration) -> Self {
         self.time_limit = limit;
         self
     }
 
-    /// Connects with this instead of trusting certificate authorities.
+    /// Uses this TLS configuration instead of trusting public certificate authorities.
     #[must_use]
     pub(crate) fn with_tls(mut self, tls: Arc<ClientConfig>) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// Host and port. Leaves out path and query, which may contain a provider's access key.
+    /// Returns `host:port`, for logs and errors. Omits the path and query, which may contain a
+    /// provider's API key.
     pub fn name(&self) -> String {
         let host = self.url.host_str().unwrap_or("?");
         match self.url.port_or_known_default() {
@@ -85,6 +93,7 @@ impl Endpoint {
         }
     }
 
+    /// Reads the credentials from their file. Returns `None` if the node requires none.
     pub(crate) async fn login(&self) -> Result<Option<Login>, String> {
         match &self.credentials {
             Credentials::None => Ok(None),
@@ -103,15 +112,15 @@ impl Endpoint {
     }
 }
 
-// Hides path and query, which may contain a provider's access key.
+// Hides the path and query, which may contain a provider's API key.
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Endpoint({})", self.name())
     }
 }
 
-/// Credentials for one call. The HTTP client doesn't print them, but it also doesn't wipe its copy
-/// from memory.
+/// The credentials for one call. The HTTP client doesn't print them, but it doesn't zeroize its
+/// copy either.
 pub(crate) struct Login {
     pub(crate) user: String,
     pub(crate) password: Zeroizing<String>,

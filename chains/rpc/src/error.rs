@@ -1,37 +1,45 @@
-//! Errors of nodes. They never contain credentials.
+//! The errors of creating and calling node clients. They never contain credentials, so they are
+//! safe to log.
 
 use strongroom_domain::Network;
 
+/// Why a client could not be created for a network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
+    /// No client is registered for the network's chain family.
     #[error("Strongroom has no client for nodes of {network}")]
-    NoClient { network: Network },
-    /// A bug: the client belongs to another chain family than the network.
+    NoClient {
+    /// The requested network.
+    network: Network,
+    },
+    /// The registered client belongs to a different chain family than the network. This is a bug.
     #[error(transparent)]
     Family(#[from] strongroom_chains::TransactionError),
+    /// The HTTP client could not be built.
     #[error(transparent)]
     Node(#[from] NodeError),
 }
 
-/// A failed call. Texts of the node are cut to 300 characters.
+/// A failed call to a node. Messages from the node are truncated to 300 characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// The node is down, too slow, starting, overloaded, or refuses our credentials. Try again
-    /// later.
+    /// The node is down, too slow, starting, overloaded, or rejects our credentials. Retry later.
     #[error("node {node} is unavailable: {reason}")]
     Unavailable {
         /// Host and port.
         node: String,
+        /// What failed.
         reason: String,
     },
-    /// The node refused the call. For refused transactions see
-    /// [`Submission::Rejected`](crate::Submission::Rejected).
+    /// The node returned an error for the call. A rejected transaction is reported as
+    /// [`BroadcastOutcome::Rejected`](crate::BroadcastOutcome::Rejected) instead.
     #[error("node {node} refused {method}: {message} (code {code})")]
     Rejected {
         /// Host and port.
         node: String,
+        /// The RPC method or REST path.
         method: String,
-        /// The node's error code.
+        /// The JSON-RPC error code, or the HTTP status for REST APIs.
         code: i64,
         /// The node's message.
         message: String,
@@ -41,30 +49,33 @@ pub enum NodeError {
     Malformed {
         /// Host and port.
         node: String,
+        /// The RPC method or REST path.
         method: String,
+        /// What is wrong with the response.
         reason: String,
     },
-    /// The node belongs to another network than configured. A human must correct the
+    /// The node is on a different network than the configured one. An operator must correct the
     /// configuration.
     #[error("node {node} is on the wrong chain: expected {expected}, it is on {actual}")]
     WrongChain {
         /// Host and port.
         node: String,
-        /// Genesis hash or chain id.
+        /// The configured network's identifying block hash or chain ID.
         expected: String,
-        /// Genesis hash or chain id.
+        /// The block hash or chain ID that the node reported.
         actual: String,
     },
 }
 
 impl NodeError {
-    /// Whether the same call may succeed later.
+    /// Returns whether the failure is transient, so that the same call may succeed later.
     pub fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable { .. })
     }
 }
 
-/// Converts errors that mean "not found" to `None`. `means_absent` gets the node's code and message.
+/// Maps "not found" errors to `None`. `means_absent` recognizes them by the node's code and
+/// message.
 pub(crate) fn absent_if<T>(
     response: Result<T, NodeError>,
     means_absent: impl Fn(i64, &str) -> bool,

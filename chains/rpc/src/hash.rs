@@ -1,5 +1,5 @@
-//! Parses hashes in nodes' responses. The log has them as 64 lower-case hex digits. EVM nodes put
-//! `0x` before them.
+//! Normalizes the hashes in node responses to the form used in the event log: 64 lowercase hex
+//! digits, without the `0x` prefix that EVM nodes add.
 
 use serde::Deserialize;
 

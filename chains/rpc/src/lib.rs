@@ -1,5 +1,11 @@
-//! Clients of chain nodes, with one interface for all chain families. They check a node's chain before they use its
-//! first response, and again after every outage. Responses are limited in size and time.
+//! RPC clients for blockchain nodes, behind one interface for all chain families.
+//!
+//! The custody server uses them to scan for deposits, estimate fees, broadcast and track
+//! transactions, and reconcile balances. Observers, which independently check the server's event
+//! log against their own nodes, use them too. Signers don't.
+//!
+//! Each client verifies that its node is on the configured network before using any response, and
+//! again after every outage. Every call has a timeout and a response size limit.
 //!
 //! # Example
 //!
@@ -20,12 +26,15 @@
 //!
 //! # Where to start
 //!
-//! - [`ChainNode`]: what every node can do.
+//! - [`ChainNode`]: the interface that every client implements.
 //! - [`connect`]: creates the client for a network.
-//! - [`Endpoint`]: where the node is, and how to log in.
+//! - [`Endpoint`]: a node's URL and credentials.
 //! - [`NodeError`]: why a call failed.
-//! - [`AddressIndex`] and [`WalletScan`]: find deposits and compare balances, for the server and for observers.
+//! - [`AddressIndex`] and [`WalletScan`]: deposit detection and reconciliation, shared by the
+//!   server and observers.
 //! - [`CLIENTS`]: the client of each chain family, such as [`bitcoin_core`] or [`ethereum`].
+
+#![warn(missing_docs)]
 
 mod abi;
 mod address_index;
@@ -72,16 +81,18 @@ pub use tron::TronNode;
 use std::sync::Arc;
 use strongroom_domain::{Network, State};
 
-/// A log that is compared with a chain: the custody server's own, or an observer's verified copy.
+/// Read access to the state built from the event log: the custody server's own, or an observer's
+/// verified copy.
 pub trait ReadState: Sync {
-    /// Reads the state after the newest entry. No entry can be added meanwhile, so `read` must be quick.
+    /// Calls `read` with the state as of the newest entry. This blocks appends, so `read` must be
+    /// quick.
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
 }
 
-/// Creates the client of a chain family. Doesn't connect yet.
+/// A constructor for one chain family's client. It doesn't connect.
 pub type Connect = fn(Network, Endpoint) -> Result<Arc<dyn ChainNode>, ConnectError>;
 
-/// The client of each chain family, by the namespace in the CAIP-2 ids of its networks.
+/// The client constructor of each chain family, keyed by CAIP-2 namespace.
 pub static CLIENTS: &[(&str, Connect)] = &[
     ("bip122", |network, endpoint| {
         Ok(Arc::new(BitcoinNode::new(
@@ -102,8 +113,12 @@ pub static CLIENTS: &[(&str, Connect)] = &[
     ("bolt", |network, endpoint| Ok(Arc::new(LightningNode::new(endpoint, network)?))),
 ];
 
-/// Creates the client for a network. Doesn't connect yet, so that the server can start while its
-/// node is down.
+/// Creates the client for a network without connecting, so that the server can start while the node
+/// is down.
+///
+/// # Errors
+///
+/// [`ConnectError::NoClient`] if [`CLIENTS`] has no entry for the network's chain family.
 pub fn connect(network: Network, endpoint: Endpoint) -> Result<Arc<dyn ChainNode>, ConnectError> {
     let client = CLIENTS.iter().find(|(namespace, _)| *namespace == network.namespace());
     let (_, connect) = client.ok_or(ConnectError::NoClient { network })?;

@@ -1,29 +1,33 @@
-//! Interprets what contracts of tokens say. They are strangers' programs, so they can say anything.
+//! Interprets the amounts and transfer events that token contracts report, for the EVM, Tron and
+//! Starknet clients.
+//!
+//! Token contracts are third-party code, so their output is untrusted.
 
 use strongroom_domain::Amount;
 
-/// Why wallets can't hold a token such as stETH. A payment of it moves shares, so a wei more or less arrives than the
-/// contract logs, and the balance grows by itself.
+/// The reason given for rejecting a rebasing token such as stETH. Its transfers move shares, so the
+/// amount received can differ from the logged one by a wei, and balances grow without any transfer.
 pub(crate) const HAS_SHARES: &str = "its balances are shares of a pool, so they never agree with the log. Admit a form \
                                      whose balances stay the same, such as wstETH for stETH";
 
-/// A number that a contract or a stranger chose, in up to 64 hexadecimal digits. `None` if it isn't a number.
+/// Parses an untrusted number of 1 to 64 hex digits. Returns `None` if it is malformed.
 ///
-/// One above 2^128 counts as 2^128 - 1: anybody can make so many items of some collections, and nobody can have so much
-/// of anything else.
+/// Saturates at 2^128 - 1. Some collections let an attacker mint that many units, and no other
+/// asset has such a supply.
 pub(crate) fn units(digits: &str) -> Option<u128> {
     let is_number = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let is_number = is_number && (1..=64).contains(&digits.len());
     is_number.then(|| u128::from_str_radix(digits, 16).unwrap_or(u128::MAX))
 }
 
-/// Decides whether a payment succeeded, by what the token's contract logged. What the call returned says nothing: some
-/// contracts return `false` instead of reverting, and Tether's returns it on Tron in any case.
+/// Decides from a token contract's transfer events whether a payment succeeded. The call's return
+/// value is unreliable: some contracts return `false` instead of reverting, and Tether on Tron
+/// always returns `false`.
 ///
-/// `logged` has each amount that left the payer, and whether the payee got it.
+/// `logged` yields each amount that left the payer, and whether it went to the payee.
 ///
-/// A contract may keep a part of the amount as its fee. One that takes another amount, or gives it to others only, is
-/// an error: users must look at it.
+/// A contract may keep part of the amount as a fee. It is an error, which needs manual review, if
+/// the contract debits a different total or pays nothing to the payee.
 pub(crate) fn has_moved(
     expected: Amount,
     logged: impl Iterator<Item = (Amount, bool)>,
@@ -40,7 +44,7 @@ pub(crate) fn has_moved(
         (0, _) => Ok(false),
         (sent, 1..) if sent == expected.units() => Ok(true),
         _ => Err(format!(
-            "asked for {expected} base units of a token, whose contract took {sent} and paid {received}"
+            "expected a transfer of {expected} base units, but the token contract took {sent} and paid {received}"
         )),
     }
 }

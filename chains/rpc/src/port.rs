@@ -1,4 +1,8 @@
-//! The interface of chain nodes, which the server's jobs use for all families.
+//! [`ChainNode`], the chain-independent interface to a node, and the types that it returns.
+//!
+//! The server's jobs and observers use it for every chain family. Default methods cover features
+//! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
+//! is one token ID of an ERC-721 or ERC-1155 collection.
 
 use crate::NodeError;
 use std::{
@@ -14,27 +18,28 @@ use strongroom_domain::{
     wallet::{ConflictKey, OutPoint},
 };
 
-/// Boxed, so that [`ChainNode`] can be used as a trait object.
+/// The result of a [`ChainNode`] call. Boxed, so that the trait is usable as a trait object.
 pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, NodeError>> + Send + 'a>>;
 
-/// A function that tells whether an address is ours. It is called only after the block has been read, because we know
-/// an address before anybody can pay to it.
+/// A predicate for whether an address is ours. Clients call it only after fetching the block, by
+/// which time every address that the block pays has been issued.
 pub type IsOurs<'a> = &'a mut (dyn FnMut(&Address) -> bool + Send);
 
-/// The items of collections that may be at each address, because no node can list them.
+/// The items that each address may hold. The caller must supply them, because nodes can't enumerate
+/// them.
 pub type NftCandidates = BTreeMap<Address, BTreeSet<Asset>>;
 
 /// A node of any chain family. Signers don't trust it.
 ///
-/// Every method first checks the node's chain (once, and after every outage; see
-/// [`NodeError::WrongChain`]), has a time limit, and is safe to repeat. Ids and hashes have the
-/// same text form as in the log.
+/// Every method verifies the node's network before first use and after every outage (see
+/// [`NodeError::WrongChain`]), has a timeout, and is safe to retry. IDs and hashes use the same
+/// string form as the event log.
 pub trait ChainNode: Any + Send + Sync {
-    /// The last block of the best chain.
+    /// Returns the tip of the best chain.
     fn tip(&self) -> NodeFuture<'_, BlockRef>;
 
-    /// The hash of the block at this height of the best chain. `None` above the tip. If the hash
-    /// has changed since an earlier call, there was a reorg.
+    /// Returns the hash of the best chain's block at `height`, or `None` above the tip. A hash that
+    /// differs from an earlier call indicates a reorg.
     ///
     /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
     /// skip a block that [`ChainNode::block`] can't read.
@@ -54,8 +59,9 @@ pub trait ChainNode: Any + Send + Sync {
         })
     }
 
-    /// The block at this height of the best chain, with the payments to our addresses in native
-    /// coins and `tokens`. `None` if there is none, or if the chain has changed in the meantime.
+    /// Fetches the best chain's block at `height` and extracts its payments to our addresses, in
+    /// the native asset and `tokens`. Returns `None` if there is no such block, or if a reorg
+    /// interfered.
     fn block<'a>(
         &'a self,
         height: u64,
@@ -63,26 +69,29 @@ pub trait ChainNode: Any + Send + Sync {
         is_ours: IsOurs<'a>,
     ) -> NodeFuture<'a, Option<ScannedBlock>>;
 
-    /// The time of the newest block that can't be replaced any more. A transaction that expired before it can't get
-    /// into a block. `None` on networks where something else than time excludes a payment.
+    /// Returns the timestamp of the newest finalized block. A transaction that expired before then
+    /// can never be mined. `None` on networks that don't rely on expiry to rule out an earlier
+    /// attempt.
     fn final_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// The current fees for a confirmation within this number of blocks.
+    /// Returns the current parameters for building a transaction, such as the fees for confirmation
+    /// within `within` blocks.
     fn tx_params(&self, within: u16) -> NodeFuture<'_, TxParams>;
 
-    /// Whether an account has code that runs when it is paid.
+    /// Returns whether an account is a contract, or is otherwise controlled by code.
     fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(async { Ok(false) })
     }
 
-    /// Why wallets can't hold a token, although its contract is there.
+    /// Inspects a token's contract, and returns the reason if wallets can't hold it, as with a
+    /// rebasing token.
     fn why_unsupported<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// Simulates a payment of native coins or one of `tokens`.
+    /// Simulates a payment of the native asset or one of `tokens`.
     fn estimate<'a>(
         &'a self,
         _from: &'a Address,
@@ -92,7 +101,7 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
     }
 
-    /// Simulates the call of an intent.
+    /// Simulates the contract call that an intent describes.
     fn estimate_call<'a>(
         &'a self,
         _caller: &'a Address,
@@ -102,8 +111,9 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(Estimate::Fails { reason: "this network has no calls".to_owned() }) })
     }
 
-    /// The amounts of `tokens` that left the caller with the transaction `id` in this block, also those that no contract
-    /// has logged. `None` if no log shows any, and the node has forgotten the balances of that block.
+    /// Returns the amounts of `tokens` that the contract call `id` took from `caller`, including
+    /// those that no contract logged. `None` if no event log shows any and the node has pruned the
+    /// block's state.
     fn tokens_taken<'a>(
         &'a self,
         _caller: &'a Address,
@@ -114,32 +124,39 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Runs a transaction that nobody has signed yet, for networks where [`Self::estimate`] can't tell whether it
-    /// would succeed.
+    /// Simulates a complete unsigned transaction, for networks where [`Self::estimate`] can't
+    /// determine whether it would succeed.
     fn simulate<'a>(&'a self, _unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {
         Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
     }
 
-    /// Submits a signed transaction. If the node reports another id than the log, the error is
-    /// [`NodeError::Malformed`]. `since` as in [`Self::status`]; with it, the node can distinguish
-    /// a transaction that was confirmed in the meantime from one whose inputs or account nonce are
-    /// used.
+    /// Broadcasts a signed transaction.
     ///
-    /// After a crash or a lost response the node may already have the transaction. Submit it again.
+    /// `since` is as in [`Self::status`]. It lets the client distinguish a transaction that is
+    /// already confirmed from one whose inputs or nonce were used by another.
+    ///
+    /// After a crash or a lost response, the node may already have the transaction. It is safe to
+    /// submit it again.
+    ///
+    /// # Errors
+    ///
+    /// [`NodeError::Malformed`] if the node reports a different txid than `signed` has.
     fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome>;
 
-    /// The status of a transaction. `since` is the height of the tip when the transaction was first
-    /// submitted or seen, or a lower one. On Bitcoin nodes without a transaction index, blocks are
-    /// searched from the tip down to 100 blocks below `since`.
+    /// Returns a transaction's status.
+    ///
+    /// `since` must be at or below the height of the tip when the transaction was first broadcast
+    /// or seen. Bitcoin nodes without a transaction index are searched from the tip down to 100
+    /// blocks below `since`.
     fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus>;
 
-    /// What a transaction in the memory pool waits for, if that isn't a block.
+    /// Returns why a transaction is pending, if it waits for something other than a block.
     fn waits_for<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// Asks for a payment of this amount to one of our addresses. `None` on networks where payees need no more
-    /// than the address.
+    /// Creates a payment request (a Lightning invoice) for paying `amount` to one of our addresses.
+    /// `None` on networks where the payer needs only the address.
     fn request_payment<'a>(
         &'a self,
         _to: &'a Address,
@@ -148,14 +165,15 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// The confirmed transaction that spent an output, or created an account. Only for networks where
-    /// signatures change a transaction's id; others return `None`. `since` as in [`Self::status`].
+    /// Returns the confirmed raw transaction that spent an output or created a receipt account.
+    /// Only for networks where the txid depends on the signatures; others return `None`. `since` is
+    /// as in [`Self::status`].
     fn spender<'a>(&'a self, _used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// Returns a message if a block up to `height` has used the inputs or nonce that a transaction
-    /// of `from` needs. `None` also if the node can't tell.
+    /// Checks whether a block at or below `height` has consumed the UTXOs or the nonce of `from` in
+    /// `spends`, and if so returns a description. `None` if not, or if the node can't determine it.
     fn is_spent<'a>(
         &'a self,
         _from: &'a Address,
@@ -165,16 +183,19 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// The amounts that our own node can pay and receive now. `None` for a node that has no money of ours.
+    /// Returns the funds and channel capacity of our Lightning node. `None` for nodes that hold
+    /// none of our funds.
     fn liquidity(&self) -> NodeFuture<'_, Option<Liquidity>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// The balances or UTXOs in this scope. `None` while the node is busy with another such call. Can take hours.
+    /// Returns the balances or UTXOs in `scope`, or `None` while the node is busy with another
+    /// scan. Can take hours.
     fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>>;
 
-    /// Which of these UTXOs are unspent now, for a node that can't find them by their addresses, as btcd.
-    /// `None` from all other nodes, because [`Self::holdings`] finds more.
+    /// Returns those of `outpoints` that are currently unspent, on nodes that can't search by
+    /// address, such as btcd. All other nodes return `None`, because [`Self::holdings`] is more
+    /// complete.
     fn look_up<'a>(
         &'a self,
         _outpoints: &'a [OutPoint],
@@ -182,87 +203,106 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Progress of [`Self::holdings`] or [`Self::look_up`] in per cent. `None` only if the node itself
-    /// says that it runs no scan, because the caller then soon gives up waiting for the response.
+    /// Returns the progress of [`Self::holdings`] or [`Self::look_up`] in percent. Must be `None`
+    /// only if the node itself reports that no scan is running, because the caller then soon stops
+    /// waiting for the result.
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>>;
 }
 
-/// The addresses whose funds a node is asked for, in native coins, `tokens` and `items`.
+/// The addresses and assets whose funds [`ChainNode::holdings`] reads. The native asset is always
+/// included.
 #[derive(Clone, Copy)]
 pub struct ScanScope<'a> {
+    /// The addresses to scan.
     pub addresses: &'a [Address],
+    /// The tokens that the policy lists.
     pub tokens: &'a Tokens,
+    /// The items to check at each address.
     pub items: &'a NftCandidates,
-    /// The state after this block counts, or the present one if the node doesn't know earlier states.
+    /// The block as of which balances are read. Nodes without historical state use their current
+    /// state instead.
     pub height: u64,
 }
 
-/// What a Lightning node of ours has, in satoshis.
+/// The funds and channel capacity of our Lightning node, in satoshis.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Liquidity {
     /// The node's public key.
     pub node: Address,
-    /// The Bitcoin address to which we pay more funds for the node.
+    /// The Bitcoin address for topping up the node.
     pub funding: Address,
+    /// All of the node's funds.
     pub total: Amount,
+    /// The part of `total` that is in channels.
     pub in_channels: Amount,
-    /// The amount that still has to come back from closed channels.
+    /// The part of `total` that has yet to return from closed channels.
     pub in_limbo: Amount,
+    /// The channels' current outbound capacity.
     pub can_send: Amount,
+    /// The channels' current inbound capacity.
     pub can_receive: Amount,
 }
 
-/// Why a transaction is in no block yet.
+/// Why a transaction is still pending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingReason {
+    /// A human-readable description of what it waits for.
     pub reason: String,
-    /// What an officer must do, because it doesn't end by itself.
+    /// The manual step required, if the wait won't end by itself.
     pub action: Option<String>,
 }
 
-/// A block, with the payments to our addresses.
+/// A block, reduced to its payments to our addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScannedBlock {
+    /// The block's height and hash.
     pub at: BlockRef,
-    /// `None` for the genesis block.
+    /// The parent's hash. `None` for the genesis block.
     pub previous: Option<BlockHash>,
+    /// The payments to our addresses.
     pub arrivals: Vec<IncomingPayment>,
-    /// Contracts that logged a payment to us in a token that the policy doesn't allow.
+    /// The contracts of unlisted or unsupported tokens that were sent to us, and are not credited.
     pub ignored: BTreeSet<Address>,
 }
 
 /// A payment to one of our addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncomingPayment {
+    /// The receiving address.
     pub to: Address,
+    /// The asset received.
     pub asset: Asset,
+    /// The amount in base units.
     pub amount: Amount,
+    /// Whether it is an ordinary payment, a coinbase output or an MWEB peg-out.
     pub origin: DepositOrigin,
-    /// Identifies the payment, so that it is credited only once. As in
+    /// The payment's unique location on chain, such as `txid:vout`, which ensures that it is
+    /// credited only once. See
     /// [`DepositSeen::place`](strongroom_domain::deposit::DepositSeen::place).
     pub place: String,
-    /// The addresses that paid. `None` if the node can't tell, or if there are too many.
+    /// The sending addresses. `None` if they can't be determined, or if there are too many.
     pub source_addresses: Option<BTreeSet<Address>>,
 }
 
-/// The balances or UTXOs of some addresses.
+/// The balances or UTXOs of a set of addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OnChainBalances {
-    /// The state after this block.
+    /// The block as of which they were read.
     pub at: BlockRef,
-    /// Ignores transactions in the memory pool.
+    /// One entry per UTXO or balance, and asset. Mempool transactions are not reflected.
     pub held: Vec<OnChainBalance>,
-    /// Tokens whose contracts tell no balance of some address. It counts as 0 there, because nobody could pay with it.
+    /// Tokens whose contract returned no valid balance for some address. That balance counts as 0,
+    /// because it couldn't be spent.
     pub unreadable: BTreeSet<Asset>,
 }
 
 impl OnChainBalances {
-    /// The state after a block, still without balances.
+    /// Creates an empty result as of this block.
     pub(crate) const fn at(at: BlockRef) -> Self {
         Self { at, held: Vec::new(), unreadable: BTreeSet::new() }
     }
 
-    /// Adds an account's balance. `None` if the contract of the token doesn't tell it.
+    /// Adds an account's balance. Pass `None` if the token's contract didn't return one.
     pub(crate) fn add(&mut self, address: &Address, asset: Asset, balance: Option<Amount>) {
         if balance.is_none() {
             self.unreadable.insert(asset);
@@ -274,12 +314,16 @@ impl OnChainBalances {
 /// A UTXO, or an account's balance of one asset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OnChainBalance {
+    /// The address that holds the funds.
     pub address: Address,
+    /// The asset held.
     pub asset: Asset,
+    /// The amount in base units.
     pub amount: Amount,
-    /// `None` for a balance.
+    /// The UTXO's outpoint. `None` for an account balance.
     pub outpoint: Option<OutPoint>,
-    /// Counts the UTXO's own block and the one in `at`. 1 for a balance.
+    /// The UTXO's confirmations as of [`OnChainBalances::at`], counting its own block. Always 1 for
+    /// an account balance.
     pub confirmations: u64,
 }
 
@@ -292,40 +336,44 @@ impl OnChainBalance {
 /// The status of a transaction on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransactionStatus {
-    /// Neither in the memory pool nor in the searched blocks. Other nodes may still have it.
+    /// Neither in the mempool nor in the searched blocks. Other nodes may still have it.
     Unknown,
+    /// Known to the node, but not yet in a block. On Solana and Tron, not yet in a finalized block.
     InMempool,
     /// In a block of the best chain.
     InBlock(Inclusion),
 }
 
-/// The block that contains a transaction.
+/// Where a transaction was mined, and with what result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inclusion {
+    /// The block that contains the transaction.
     pub at: BlockRef,
-    /// Counts the transaction's own block, so at least 1.
+    /// The number of confirmations, counting the transaction's own block, so at least 1.
     pub confirmations: u64,
-    /// False if the transaction reverted or moved no tokens. Its fee was paid nevertheless.
+    /// `false` if the transaction reverted or moved no tokens. The fee was paid regardless.
     pub succeeded: bool,
-    /// The real fee. `None` if it is the difference of inputs and outputs.
+    /// The fee actually paid, in base units of the native asset. `None` on UTXO networks, where it
+    /// is the inputs minus the outputs.
     pub cost: Option<Amount>,
 }
 
 impl TransactionStatus {
-    /// The status of a transaction in the block `at`, while the last block has the height `tip`.
+    /// Builds the status of a transaction in the block `at`, given the height of the tip.
     pub(crate) fn in_block(at: BlockRef, tip: u64, succeeded: bool, cost: Option<Amount>) -> Self {
         let confirmations = tip.saturating_sub(at.height).saturating_add(1);
         Self::InBlock(Inclusion { at, confirmations, succeeded, cost })
     }
 }
 
-/// The result of a submission.
+/// The result of [`ChainNode::submit`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BroadcastOutcome {
-    /// The node relays the transaction.
+    /// The node accepted the transaction and relays it.
     Accepted,
-    /// The transaction is already in the memory pool or in a block.
+    /// The transaction is already in the mempool or in a block.
     AlreadyKnown,
+    /// The node rejected the transaction.
     Rejected(BroadcastRejection),
 }
 
@@ -335,32 +383,36 @@ impl BroadcastOutcome {
     }
 }
 
+/// A node's rejection of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BroadcastRejection {
+    /// The classification, which determines how the caller recovers.
     pub reason: RejectionReason,
     /// The node's message, at most 300 characters.
     pub message: String,
 }
 
+/// Why a node rejected a transaction, independent of the chain family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectionReason {
-    /// An input or the account nonce is already used, usually by another attempt of the same
-    /// transfer. Or an input is unknown, because a reorg removed the transaction that
-    /// created it.
+    /// An input or the nonce is already used, usually by another attempt (such as a fee bump) of
+    /// the same transfer. Alternatively, an input is unknown because a reorg removed the
+    /// transaction that created it.
     Superseded,
-    /// A transaction in the memory pool spends the same input and can't be replaced. The outcome is
-    /// open until that one is confirmed or dropped. litecoind replaces transactions only with
+    /// A mempool transaction spends the same input and can't be replaced. The outcome is undecided
+    /// until that one confirms or is dropped. litecoind supports RBF only with
     /// `-mempoolreplacement=1`.
     Conflicting,
-    /// The fee is too low for nodes to relay the transaction, or to replace an earlier one. Bump
-    /// it.
+    /// The fee is too low to relay the transaction, or to replace an earlier one. It needs a fee
+    /// bump.
     FeeTooLow,
-    /// The transaction can't get into a block any more, because its time is over. Another attempt must
-    /// follow.
+    /// The transaction's validity window has passed, so it can never be mined. The transfer needs a
+    /// new attempt.
     Expired,
-    /// The account can't pay for value and gas.
+    /// The account can't cover the value and the fee.
     InsufficientFunds,
-    /// No way to the payee has the capacity now, or is cheap enough. The same transaction can succeed later.
+    /// On Lightning, no route to the payee currently has enough capacity at an acceptable fee. The
+    /// same transaction may succeed later.
     Undeliverable,
     /// Any other reason. Submitting the same transaction again won't help.
     Invalid,

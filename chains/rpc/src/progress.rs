@@ -1,10 +1,11 @@
-//! Remembers how far a client is with a scan for which it makes many calls.
+//! Tracks the progress of a balance scan that the client drives itself, one call per address or
+//! UTXO, so that the reconciliation job can poll it.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::port::NodeFuture;
 
-/// The response to [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
+/// The value behind [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
 #[derive(Debug, Default)]
 pub(crate) struct ScanProgress {
     percent: AtomicU8,
@@ -16,7 +17,8 @@ impl ScanProgress {
         self.percent.store(u8::try_from(percent).unwrap_or(100), Ordering::Relaxed);
     }
 
-    /// Never `None`, because each call of such a scan has its own time limit, so its response can't be lost.
+    /// Returns the progress in percent. Never `None`, which would make the caller give up: each
+    /// call of such a scan has its own timeout, so the scan can't hang on a lost response.
     pub(crate) fn response(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(async move { Ok(Some(self.percent.load(Ordering::Relaxed))) })
     }

@@ -1,11 +1,16 @@
-//! The meaning of a node's refusal of a transaction. Unknown errors stay errors, and the caller tries again.
+//! Converts a node's broadcast error into a chain-independent [`BroadcastOutcome`].
+//!
+//! Each client classifies the codes and messages of its nodes as a [`Verdict`]. An unrecognized
+//! error remains an error, and the caller retries.
 
 use crate::{BroadcastOutcome, BroadcastRejection, NodeError, RejectionReason, transport::shorten};
 
+/// The meaning of a recognized broadcast error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// The node already has the transaction.
     Known,
+    /// The node rejected the transaction for this reason.
     No(RejectionReason),
 }
 
@@ -20,7 +25,8 @@ impl Verdict {
     }
 }
 
-/// Interprets an error of JSON-RPC. `verdict` knows the codes and messages of a family's nodes.
+/// Converts a JSON-RPC error with the chain family's classifier, `verdict`. Returns the error
+/// unchanged if it isn't recognized.
 pub(crate) fn interpret(
     error: NodeError,
     verdict: impl Fn(i64, &str) -> Option<Verdict>,

@@ -1,14 +1,15 @@
-//! Converts the decimal amounts of nodes to base units, without floats.
+//! Converts the decimal amounts in Bitcoin RPC responses to base units, without floating point.
 //!
-//! Bitcoin Core prints eight decimals (`0.00001000`). btcd prints the shortest form of a 64-bit
-//! float, which may have an exponent (`1e-05`). Below 2^52 satoshi this form is still exact.
+//! Bitcoin Core prints eight decimals (`0.00001000`). btcd prints the shortest representation of an
+//! `f64`, which may have an exponent (`1e-05`) and is exact below 2^52 satoshis.
 
 use strongroom_domain::{Amount, Rounding};
 
 /// One coin has 10^8 base units.
 const DECIMALS: u8 = 8;
 
-/// Converts a JSON number of coins. Amounts must be exact, but a fee rate may be higher than needed.
+/// Converts a JSON number of whole coins to base units. Amounts must be exact
+/// ([`Rounding::Refuse`]); fee rates may be rounded up.
 pub(super) fn base_units(number: &str, rounding: Rounding) -> Result<u64, String> {
     let amount = Amount::from_json_number(number, DECIMALS, rounding);
     amount.and_then(|amount| u64::try_from(amount.units()).ok()).ok_or_else(|| {
@@ -76,7 +77,7 @@ mod tests {
         }
     }
 
-    /// In fee rates it is rounded up.
+    /// Fee rates round the fraction up instead.
     #[test]
     fn a_fraction_of_a_base_unit_is_refused_in_amounts() {
         for (text, rounded) in

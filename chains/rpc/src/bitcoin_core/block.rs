@@ -1,9 +1,11 @@
-//! Reads blocks (`getblock` with verbosity 2, or 3 where nodes know it), and finds the payments to us
-//! and their source addresses. Anybody can write odd things into a block, so an output that can't be read is
-//! left out, and the block's other deposits are credited.
+//! Parses `getblock` responses (verbosity 2, or 3 where supported), and extracts the payments to
+//! our addresses and their source addresses for deposit scanning.
 //!
-//! Litecoin has an extension block, whose amounts are confidential. Its inputs and outputs are left
-//! out too. The block's last transaction, the HogEx, pays what leaves the extension block.
+//! Block contents are attacker-controlled, so an unparsable output is skipped, and the block's
+//! other deposits are still credited.
+//!
+//! Inputs and outputs in Litecoin's extension block (MWEB) have confidential amounts and are
+//! skipped too. Peg-outs from MWEB are paid by the HogEx, the last transaction of a block.
 
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
@@ -17,27 +19,32 @@ use super::amount::base_units;
 use crate::hash::Hash;
 use crate::port::{self, IncomingPayment, IsOurs};
 
+/// A block of the best chain, with its parsed transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
+    /// The block's height. The genesis block has height 0.
     pub height: u64,
+    /// The block's hash.
     pub hash: BlockHash,
-    /// `None` for the genesis block.
+    /// The parent's hash. `None` for the genesis block.
     pub previous: Option<BlockHash>,
-    /// In the block's order. The first one pays the miner.
+    /// The transactions in block order, starting with the coinbase.
     pub transactions: Vec<Transaction>,
 }
 
 impl Block {
-    /// Litecoin's HogEx, which pays everything that leaves the extension block. It is the block's
-    /// last transaction, and its first output holds the extension block's balance: a witness
-    /// program of version 8 (`OP_8`, and 32 bytes).
+    /// Returns Litecoin's HogEx, the transaction that pays all peg-outs from MWEB, if the block has
+    /// one.
+    ///
+    /// It is the last transaction, and its first output holds the MWEB balance in a version 8
+    /// witness program (`OP_8` and 32 bytes).
     pub fn hogex(&self) -> Option<&Transaction> {
         let last = self.transactions.last()?;
         let balance = &last.outputs.first()?.script_pubkey;
         (balance.len() == 34 && balance.starts_with(&[0x58, 0x20])).then_some(last)
     }
 
-    /// Returns only the payments to our addresses.
+    /// Reduces the block to its nonzero outputs that pay our addresses.
     pub(super) fn payments_to_us(self, chain: &Chain, is_ours: IsOurs<'_>) -> port::ScannedBlock {
         let mut arrivals = Vec::new();
         let hogex = self.hogex().map(|transaction| transaction.id.clone());
@@ -50,7 +57,7 @@ impl Block {
             let source_addresses = match origin {
                 DepositOrigin::Coinbase => Some(BTreeSet::new()),
                 DepositOrigin::Payment => transaction.paid_by(chain),
-                // The extension block hides them. No block contains a `Discrepancy`.
+                // MWEB hides the source of a peg-out. `Discrepancy` never occurs in a block.
                 DepositOrigin::PegOut | DepositOrigin::Discrepancy => None,
             };
             for output in transaction.outputs.iter().filter(|output| output.value > 0) {
@@ -75,29 +82,37 @@ impl Block {
     }
 }
 
+/// The parts of a transaction that deposit scanning and conflict detection need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
+    /// The transaction's ID.
     pub id: Txid,
-    /// Without the input of a coinbase transaction.
+    /// The outpoints that it spends. Omits coinbase and MWEB inputs, which have none.
     pub inputs: Vec<OutPoint>,
-    /// For each input, the destination whose coins it has spent. `None` if neither the node nor the input tells it.
+    /// For each input, the script of the spent output. `None` if the node didn't report it and it
+    /// can't be inferred from the input.
     pub spent: Vec<Option<Destination>>,
+    /// The creditable outputs. Omits MWEB, CashTokens and unparsable outputs, so use
+    /// [`Output::index`] rather than the position in this list.
     pub outputs: Vec<Output>,
-    /// Its bytes, if the node has sent them. On Bitcoin Cash every transaction of a [`ScannedBlock`] has them.
+    /// The serialized transaction, if the node sent it. On Bitcoin Cash, always present in a
+    /// [`Block`].
     pub raw: Option<Bytes>,
 }
 
 impl Transaction {
-    /// Keeps only outputs that have the same address in the transaction's bytes. There, CashTokens are a prefix of the
-    /// script, which then has no address. bchd hides that prefix in its JSON.
+    /// Drops outputs that carry CashTokens, which bchd's JSON shows as plain outputs.
+    ///
+    /// In the raw transaction, tokens are a prefix of the script, which then has no address. So an
+    /// output is kept only if the JSON and the raw bytes yield the same address.
     fn remove_cashtokens(&mut self, chain: &Chain) -> Result<(), String> {
         let raw = self.raw.as_ref().ok_or_else(|| {
-            format!("transaction {} lacks the field hex, which shows CashTokens", self.id)
+            format!("transaction {} lacks the `hex` field needed to detect CashTokens", self.id)
         })?;
         let Ok(signed) = decode_signed(chain, raw.as_slice()) else {
             tracing::error!(
                 transaction = self.id.as_str(),
-                "an unreadable transaction isn't credited"
+                "cannot decode transaction; its outputs are not credited"
             );
             self.outputs.clear();
             return Ok(());
@@ -109,7 +124,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// The addresses of all inputs. `None` if one is unknown, or if there are too many.
+    /// Returns the addresses of all inputs. `None` if any is unknown, or if there are more than
+    /// [`MAX_SOURCE_ADDRESSES`].
     fn paid_by(&self, chain: &Chain) -> Option<BTreeSet<Address>> {
         let source_addresses = self.spent.iter().map(|spent| spent.as_ref()?.address(chain).ok());
         let source_addresses: Option<BTreeSet<_>> = source_addresses.collect();
@@ -117,11 +133,14 @@ impl Transaction {
     }
 }
 
+/// A transaction output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
+    /// The output's position in its transaction (`vout`).
     pub index: u32,
-    /// In base units, such as satoshi.
+    /// The amount in base units, such as satoshis.
     pub value: u64,
+    /// The locking script.
     pub script_pubkey: Vec<u8>,
 }
 
@@ -152,7 +171,7 @@ struct InputResponse {
     /// `None` for coinbases, and for inputs in Litecoin's extension block.
     txid: Option<Hash<Txid>>,
     vout: Option<u32>,
-    /// The spent output, with verbosity 3.
+    /// The spent output. Present only with verbosity 3.
     prevout: Option<SpentResponse>,
     #[serde(rename = "scriptSig")]
     script: Option<ScriptResponse>,
@@ -167,6 +186,8 @@ struct SpentResponse {
 }
 
 impl InputResponse {
+    /// Returns the script that this input spends, from `prevout` or else inferred from the input's
+    /// own script and witness.
     fn spent(&self) -> Option<Destination> {
         if let Some(SpentResponse { script }) = &self.prevout {
             let script = hex::decode(&script.hex).ok()?;
@@ -185,7 +206,7 @@ struct OutputResponse {
     n: Option<u32>,
     #[serde(rename = "scriptPubKey")]
     script: Option<ScriptResponse>,
-    /// Whether it is in Litecoin's extension block, so that it has no amount.
+    /// Whether the output is in MWEB, and therefore has no visible amount.
     #[serde(default)]
     ismweb: bool,
     /// Present if the output carries CashTokens.
@@ -206,8 +227,8 @@ pub(super) struct ScriptResponse {
     pub(super) hex: String,
 }
 
-/// `None` if the block is not on the best chain. Bitcoin Core reports -1 confirmations for such
-/// blocks.
+/// Validates and converts the `getblock` response for the block `expected`. Returns `None` if the
+/// block is not on the best chain, for which Bitcoin Core reports -1 confirmations.
 pub(super) fn read(
     response: Response,
     expected: &BlockHash,
@@ -215,7 +236,7 @@ pub(super) fn read(
 ) -> Result<Option<Block>, String> {
     let Hash(hash) = response.hash;
     if hash != *expected {
-        return Err(format!("asked for block {expected}, but the response is block {hash}"));
+        return Err(format!("requested block {expected}, but received block {hash}"));
     }
     if response.confirmations < 1 {
         return Ok(None);
@@ -232,7 +253,8 @@ pub(super) fn read(
     Ok(Some(Block { height: response.height, hash, previous, transactions }))
 }
 
-/// Leaves out outputs that it can't read. Strangers could otherwise stop all deposits with one.
+/// Converts a transaction, skipping unparsable outputs. Otherwise an attacker could halt all
+/// deposits with a single such output.
 pub(super) fn transaction(response: TransactionResponse) -> Transaction {
     let Hash(id) = response.txid;
     let spent = response.vin.iter().map(InputResponse::spent).collect();
@@ -248,7 +270,7 @@ pub(super) fn transaction(response: TransactionResponse) -> Transaction {
         if let Some(output) = output.read() {
             outputs.push(output);
         } else {
-            tracing::error!(transaction = id.as_str(), "an unreadable output isn't credited");
+            tracing::error!(transaction = id.as_str(), "cannot parse output; it is not credited");
         }
     }
     let raw = response.hex.and_then(|text| hex::decode(text).ok()).map(Bytes);

@@ -1,4 +1,7 @@
-//! Determines the fee rate. The transfer's max fee is applied later.
+//! Estimates the fee rate for planning a transaction on Bitcoin-family networks.
+//!
+//! Rates are in base units per 1,000 virtual bytes (kvB). The transfer's max fee is not applied
+//! here, but later, during planning.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -10,18 +13,19 @@ use super::amount::base_units;
 use super::{BitcoinNode, is_unsupported};
 use crate::NodeError;
 
-/// For nodes without an estimate: always on regtest, and for some blocks after a node's start. 10
-/// base units per virtual byte. If that is too low, the server bumps the fee later.
+/// The rate used when the node has no estimate, which is always the case on regtest, and for some
+/// blocks after a node starts: 10 base units per vbyte. If it is too low, the server bumps the fee
+/// later.
 const FALLBACK_PER_KVB: u64 = 10_000;
 
 impl BitcoinNode {
-    /// The fee rate for a confirmation within `target` blocks. Never below the node's relay
-    /// minimum.
+    /// Returns the fee rate for confirmation within `target` blocks. It is never below the node's
+    /// minimum relay fee.
     pub async fn fee_rate(&self, target: u16) -> Result<BitcoinTxParams, NodeError> {
         let floor_per_kvb = floor(self).await?;
         if self.chain.cash {
-            // On Bitcoin Cash the next block includes whatever nodes relay. A fee can't be raised later,
-            // so the offer is twice the minimum.
+            // On Bitcoin Cash, the next block includes everything that nodes relay. Fees can't be
+            // bumped there, so offer twice the minimum.
             return Ok(BitcoinTxParams { per_kvb: floor_per_kvb.saturating_mul(2), floor_per_kvb });
         }
         let offer = estimate(self, target).await?.unwrap_or(FALLBACK_PER_KVB);
@@ -29,9 +33,9 @@ impl BitcoinNode {
     }
 }
 
-/// The lowest fee rate with which the node takes a transaction now.
+/// Returns the lowest fee rate that the node's mempool currently accepts.
 async fn floor(node: &BitcoinNode) -> Result<u64, NodeError> {
-    /// Bitcoin Core and its descendants return one of these. btcd returns neither.
+    /// Bitcoin Core and its forks return at least one of these fields. btcd returns neither.
     #[derive(Deserialize)]
     struct PoolInfo {
         #[serde(rename = "mempoolminfee")]
@@ -58,6 +62,8 @@ async fn floor(node: &BitcoinNode) -> Result<u64, NodeError> {
     read(node, "getinfo", &info.relayfee)
 }
 
+/// Returns the node's fee estimate, if it has one. Falls back to `estimatefee` on nodes without
+/// `estimatesmartfee`.
 async fn estimate(node: &BitcoinNode, target: u16) -> Result<Option<u64>, NodeError> {
     #[derive(Deserialize)]
     struct Estimate {
@@ -80,6 +86,7 @@ async fn estimate(node: &BitcoinNode, target: u16) -> Result<Option<u64>, NodeEr
     }
 }
 
+/// Converts a rate in coins per kvB to base units per kvB, rounding up.
 fn read(node: &BitcoinNode, method: &str, number: &RawValue) -> Result<u64, NodeError> {
     base_units(number.get(), Rounding::Up).map_err(|reason| node.rpc.malformed(method, &reason))
 }

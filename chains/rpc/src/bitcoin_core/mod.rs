@@ -1,6 +1,7 @@
-//! Client of bitcoind, litecoind, btcd and Bitcoin Cash Node. Doesn't need the node's wallet.
+//! The [`ChainNode`] client for bitcoind, litecoind, btcd, Bitcoin Cash Node and bchd. It doesn't
+//! use the node's wallet.
 //!
-//! The first three have the same protocol, with differences that the client recognizes by itself:
+//! The first three share a protocol, with differences that the client detects at run time:
 //!
 //! | | bitcoind, litecoind | btcd |
 //! |---|---|---|
@@ -12,15 +13,16 @@
 //! | fee estimate | `estimatesmartfee` | `estimatefee`, -1 for none |
 //! | submission of a known transaction | its id | error -26 or -27 |
 //! | small amounts | `0.00001000` | `1e-05` |
-//! | UTXOs of an address | `scantxoutset` | none. `gettxout` finds each UTXO that is known |
+//! | UTXOs of an address | `scantxoutset` | unsupported; `gettxout` for each known UTXO |
 //!
-//! Only Bitcoin Core says in a block what each input has spent. From other nodes the client asks for
-//! the transactions before, if the input doesn't reveal it. They need `-txindex=1` for that.
+//! Only Bitcoin Core includes each input's spent output in a block. On other nodes, if an input
+//! doesn't reveal its source address, the client fetches the previous transaction, which requires
+//! `-txindex=1`.
 //!
-//! Litecoin has an extension block (MWEB; from height 432 on regtest). Its transactions aren't in a
-//! block's JSON, but the block's last transaction, the HogEx, pays what leaves the extension block.
-//! These outputs ([`ScannedBlock::hogex`]) can be spent after 6 confirmations (`PEGOUT_MATURITY`).
-//! Confidential inputs and outputs have the field `ismweb` and no amount. The client ignores them.
+//! Litecoin has an extension block (MWEB; from height 432 on regtest) whose transactions aren't in
+//! a block's JSON. Peg-outs from it are paid by the block's last transaction, the HogEx
+//! ([`Block::hogex`]), and are spendable after 6 confirmations (`PEGOUT_MATURITY`). The client
+//! ignores confidential inputs and outputs, which have the field `ismweb` and no amount.
 //!
 //! Bitcoin Cash Node differs from bitcoind in three ways:
 //! - An output with CashTokens has a field `tokenData`. The client ignores such outputs, because
@@ -28,8 +30,8 @@
 //! - `estimatesmartfee` is missing, and `estimatefee` returns the same as `getmempoolinfo`.
 //! - `scantxoutset` doesn't report the block of its result.
 //!
-//! bchd, another node of Bitcoin Cash, responds like btcd. Its JSON shows an output with CashTokens as plain coins, so
-//! the client looks for tokens in each transaction's bytes.
+//! bchd, another Bitcoin Cash node, responds like btcd. Its JSON shows outputs with CashTokens as
+//! plain outputs, so the client looks for tokens in each raw transaction.
 
 mod amount;
 mod block;
@@ -60,6 +62,7 @@ use strongroom_domain::{
 
 pub use block::{Block, Output, Transaction};
 
+/// A JSON-RPC client for a Bitcoin, Litecoin or Bitcoin Cash node.
 pub struct BitcoinNode {
     rpc: Transport,
     chain: &'static Chain,
@@ -68,7 +71,7 @@ pub struct BitcoinNode {
 }
 
 impl BitcoinNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, chain: &'static Chain) -> Result<Self, NodeError> {
         let blocks = [(0, chain.genesis)].into_iter().chain(chain.split);
         let chain_id_checks = blocks.map(|(height, hash)| ChainIdCheck {
@@ -79,13 +82,13 @@ impl BitcoinNode {
         });
         let mut rpc =
             Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), chain_id_checks.collect())?;
-        // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
-        // can pay any number of small ones to our addresses.
+        // A 32 MB block is about 300 MB of JSON at verbosity 2. A UTXO list can be as large,
+        // because an attacker can send any number of small outputs to our addresses.
         rpc.body_limit = 512 * MIB;
         Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 
-    /// The last block of the best chain.
+    /// Returns the tip of the best chain.
     pub async fn tip(&self) -> Result<BlockRef, NodeError> {
         #[derive(Deserialize)]
         struct ChainInfo {
@@ -97,7 +100,7 @@ impl BitcoinNode {
         Ok(BlockRef { height: info.blocks, hash: info.best.0 })
     }
 
-    /// The hash of the block at this height of the best chain. `None` above the tip.
+    /// Returns the hash of the best chain's block at `height`, or `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
         let response = self.rpc.request::<Hash<BlockHash>>("getblockhash", json!([height])).await;
         let is_above_tip =
@@ -105,10 +108,11 @@ impl BitcoinNode {
         Ok(absent_if(response, is_above_tip)?.map(|hash| hash.0))
     }
 
-    /// The block with this hash. `None` if the node doesn't have it, or it is not on the best
-    /// chain.
+    /// Fetches the block with this hash. Returns `None` if the node doesn't have it, or it is not
+    /// on the best chain.
     pub async fn block(&self, hash: &BlockHash) -> Result<Option<Block>, NodeError> {
-        // With 3, Bitcoin Core also says what each input has spent. Litecoin Core takes it for 2.
+        // Verbosity 3 makes Bitcoin Core include each input's spent output. Litecoin Core treats it
+        // as 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
         let result = self.rpc.request("getblock", json!([hash, verbosity])).await;
         let Some(response) = off_chain_is_absent(result)? else { return Ok(None) };
@@ -116,7 +120,7 @@ impl BitcoinNode {
         block.map_err(|reason| self.rpc.malformed("getblock", &reason))
     }
 
-    /// See [`ChainNode::submit`].
+    /// Broadcasts a signed transaction. See [`ChainNode::submit`].
     pub async fn submit(
         &self,
         signed: &SignedTx,
@@ -127,7 +131,8 @@ impl BitcoinNode {
             Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, rejection::verdict)?,
         };
-        // If all outputs of a confirmed transaction are spent, nodes return the same error as for spent inputs.
+        // Once all outputs of a confirmed transaction are spent, resubmitting it yields the same
+        // error as a double spend.
         let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
             && self.transaction_status(&signed.id, since).await? != TransactionStatus::Unknown;
         Ok(if is_confirmed { BroadcastOutcome::AlreadyKnown } else { submission })
@@ -188,14 +193,14 @@ impl ChainNode for BitcoinNode {
     }
 }
 
-/// Returns `None` if the requested block is unknown (-5), or not on the best chain (btcd).
+/// Maps the errors for an unknown block (-5) and a stale block (btcd) to `None`.
 fn off_chain_is_absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     absent_if(response, |code, message| {
         code == -5 || (code == -32603 && message.contains("not in the main chain"))
     })
 }
 
-/// Whether the node lacks the method. btcd has two errors for this.
+/// Returns whether the error means that the node lacks the method. btcd has two such errors.
 fn is_unsupported(error: &NodeError) -> bool {
     let NodeError::Rejected { code, message, .. } = error else { return false };
     *code == -32601 || (*code == -1 && message.contains("unimplemented"))

@@ -1,5 +1,7 @@
-//! Interprets a node's refusal of a transaction. Unknown errors stay errors, and the caller tries
-//! again.
+//! Classifies the errors that Bitcoin-family nodes return from `sendrawtransaction`.
+//!
+//! The codes are too coarse, so classification also matches on the message. An unrecognized code
+//! remains an error, and the caller retries.
 
 use crate::{RejectionReason, verdict::Verdict};
 
@@ -9,11 +11,12 @@ const VERIFY_ERROR: i64 = -25;
 const VERIFY_REJECTED: i64 = -26;
 const ALREADY_IN_CHAIN: i64 = -27;
 
+/// Classifies a broadcast error. Returns `None` if the code doesn't concern the transaction.
 pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     const KNOWN: [&str; 4] = [
         "txn-already-in-mempool",
         "txn-already-known",
-        // The same transaction id with another witness, so with the same effect.
+        // The same txid with a different witness, which has the same effect.
         "txn-same-nonwitness-data-in-mempool",
         // From btcd.
         "already have transaction",
@@ -25,7 +28,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         // From btcd.
         "orphan transaction",
     ];
-    // The second text is btcd's, and the third is bchd's.
+    // The second message is btcd's, and the third is bchd's.
     const CONFLICTING: [&str; 3] =
         ["txn-mempool-conflict", "already spent in mempool", "already spent by transaction"];
     const TOO_CHEAP: [&str; 9] = [
@@ -33,7 +36,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "mempool min fee not met",
         "insufficient fee",
         "mempool full",
-        // The texts from here on are btcd's.
+        // The remaining messages are btcd's.
         "under the required",
         "insufficient priority",
         "insufficient absolute fee",
@@ -44,7 +47,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         return None;
     }
     let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    // btcd also uses -27 for transactions in the memory pool.
+    // btcd also uses -27 for transactions in the mempool.
     if code == ALREADY_IN_CHAIN || says(&KNOWN) {
         return Some(Verdict::Known);
     }

@@ -1,11 +1,11 @@
-//! Finds a transaction on nodes with and without a transaction index.
+//! Looks up a transaction's confirmation status, with or without a transaction index.
 //!
-//! `getrawtransaction` finds transactions in the memory pool, and also in blocks if the node has an
-//! index (`-txindex`). Otherwise this module searches the blocks from the tip down. It follows each
-//! block's link to the previous one, so that all blocks belong to one chain, and also finds
-//! transactions whose outputs are all spent. It stops [`REORG_MARGIN`] blocks below the caller's
-//! height, because a reorg can move a transaction to a lower block than the tip at its
-//! submission.
+//! `getrawtransaction` finds transactions in the mempool, and in blocks if the node runs with
+//! `-txindex`. Otherwise this module walks back from the tip. It follows parent hashes, so that all
+//! searched blocks belong to one chain, and it also finds transactions whose outputs are all spent.
+//!
+//! The walk stops [`REORG_MARGIN`] blocks below the caller's `since` height, because a reorg can
+//! confirm a transaction below the tip at the time of its broadcast.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -15,9 +15,10 @@ use super::{BitcoinNode, absent_if, off_chain_is_absent};
 use crate::hash::Hash;
 use crate::{Inclusion, NodeError, TransactionStatus};
 
-/// Deeper than any ordinary reorg of Bitcoin or Litecoin.
+/// How many blocks below `since` a search covers. Deeper than any ordinary Bitcoin or Litecoin
+/// reorg.
 pub(super) const REORG_MARGIN: u64 = 100;
-/// How often a search starts again because the chain has changed. After that the node counts as
+/// How many searches are attempted while the tip keeps changing, before the node is reported as
 /// unavailable.
 const MAX_SEARCHES: u32 = 3;
 
@@ -33,8 +34,10 @@ pub(super) struct Header {
 }
 
 impl BitcoinNode {
-    /// See [`ChainNode::status`]. Without a transaction index this takes one call for each block
-    /// from the tip down to 100 blocks below `since`.
+    /// Returns a transaction's status. See [`ChainNode::status`].
+    ///
+    /// Without a transaction index, this takes one call per block, from the tip down to 100 blocks
+    /// below `since`.
     pub async fn transaction_status(
         &self,
         id: &Txid,
@@ -45,7 +48,7 @@ impl BitcoinNode {
             if let Some(status) = indexed(self, id).await? {
                 return Ok(status);
             }
-            // Comes after the search of the memory pool, so that a transaction that has just left it is
+            // Read the tip after checking the mempool, so that a transaction mined in between is
             // found in a block.
             let tip = self.tip().await?;
             if let Some(at) = search(self, id, &tip, lowest).await? {
@@ -60,7 +63,7 @@ impl BitcoinNode {
     }
 }
 
-/// Looks in the memory pool, and in the index if there is one.
+/// Looks the transaction up in the mempool, and in the transaction index if there is one.
 async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStatus>, NodeError> {
     #[derive(Deserialize)]
     struct Response {
@@ -73,7 +76,7 @@ async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStat
         Some(Response { blockhash: Some(Hash(block)) }) => block,
     };
     let response = node.rpc.request::<Header>("getblockheader", json!([block, true])).await;
-    // The index may still have a block that a reorg removed.
+    // The index may still point to a block that was reorged out.
     let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
     let Some(confirmations) = u64::try_from(header.confirmations).ok().filter(|n| *n > 0) else {
         return Ok(None);
@@ -87,7 +90,7 @@ async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStat
     })))
 }
 
-/// Searches the blocks from the tip down to the height `lowest`.
+/// Searches for the block containing `id`, from `tip` down to the height `lowest`.
 async fn search(
     node: &BitcoinNode,
     id: &Txid,
@@ -98,7 +101,7 @@ async fn search(
     let mut expected = tip.height;
     while let Some(block) = next {
         let response = node.rpc.request::<Header>("getblock", json!([block, 1])).await;
-        // The block has left the best chain. The caller notices that the tip has changed.
+        // The block was reorged out. The caller notices that the tip has changed.
         let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
         let height = header.height;
         if height != expected {

@@ -1,5 +1,8 @@
-//! Fetches whole transactions from nodes with and without a transaction index, also to find out who
-//! paid us. Callers compare the id, because a node could return another transaction.
+//! Fetches raw transactions, with or without a transaction index, and resolves the source addresses
+//! of deposits.
+//!
+//! The node is untrusted and could return a different transaction, so callers must verify the txid
+//! of the bytes that they receive.
 
 use super::{
     BitcoinNode, absent_if,
@@ -15,7 +18,8 @@ use strongroom_chains::bitcoin::{Destination, address_of_script};
 use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SOURCE_ADDRESSES, wallet::OutPoint};
 
 impl BitcoinNode {
-    /// A transaction in the memory pool or a block. `since` as in [`Self::transaction_status`].
+    /// Fetches a raw transaction from the mempool or a block. `since` is as in
+    /// [`Self::transaction_status`].
     pub async fn transaction(&self, id: &Txid, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
         if let Some(raw) = fetch(self, json!([id, 0])).await? {
             return Ok(Some(raw));
@@ -26,7 +30,7 @@ impl BitcoinNode {
         fetch(self, json!([id, 0, place.at.hash])).await
     }
 
-    /// The transaction that created a UTXO. `None` if the node has no such UTXO.
+    /// Fetches the raw transaction that created a UTXO. Returns `None` if the node can't find it.
     pub async fn previous(&self, utxo: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
         #[derive(Deserialize)]
         struct Unspent {
@@ -37,7 +41,7 @@ impl BitcoinNode {
         if let Some(raw) = fetch(self, json!([id, 0])).await? {
             return Ok(Some(raw));
         }
-        // Without an index, the UTXO's confirmations lead to the block.
+        // Without an index, derive the block's height from the UTXO's confirmation count.
         let unspent: Option<Unspent> =
             self.rpc.request("gettxout", json!([id, utxo.vout, true])).await?;
         let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
@@ -51,7 +55,7 @@ impl BitcoinNode {
         fetch(self, json!([id, 0, block])).await
     }
 
-    /// Whether the UTXO exists and nothing in the memory pool spends it.
+    /// Returns whether the UTXO exists and no mempool transaction spends it.
     pub async fn is_unspent(&self, utxo: &OutPoint) -> Result<bool, NodeError> {
         let request = json!([utxo.txid, utxo.vout, true]);
         let output: Option<IgnoredAny> = self.rpc.request("gettxout", request).await?;
@@ -59,7 +63,8 @@ impl BitcoinNode {
     }
 }
 
-/// `None` if the node doesn't find the transaction, also because a reorg removed its block.
+/// Calls `getrawtransaction`. Returns `None` if the transaction isn't found, including when its
+/// block was reorged out.
 async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
     let response = node.rpc.request::<String>(METHOD, request).await;
@@ -68,14 +73,16 @@ async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, No
     raw.map(Some).map_err(|_| node.rpc.malformed(METHOD, "it is not hexadecimal"))
 }
 
-/// Finds out who made the payments to us, where neither the block nor an input says what it has spent:
-/// Taproot outputs on Litecoin Core and btcd. Source addresses that the node doesn't find stay unknown.
+/// Fills in the spent scripts of transactions that pay us, by fetching their previous transactions.
+///
+/// This is needed only when neither the block nor the input reveals the script: for Taproot spends
+/// on Litecoin Core and btcd. Source addresses that the node can't find remain unknown.
 pub(super) async fn name_source_addresses(
     node: &BitcoinNode,
     block: &mut Block,
     is_ours: IsOurs<'_>,
 ) -> Result<(), NodeError> {
-    // Many inputs can have spent outputs of the same large transaction.
+    // Many inputs may spend outputs of the same large transaction.
     let mut fetched: BTreeMap<Txid, Vec<Output>> = BTreeMap::new();
     for transaction in &mut block.transactions {
         let missing = transaction.spent.iter().filter(|spent| spent.is_none()).count();
@@ -99,7 +106,7 @@ pub(super) async fn name_source_addresses(
             let output = outputs.iter().find(|output| output.index == *vout);
             *spent =
                 output.and_then(|output| Destination::from_output_script(&output.script_pubkey));
-            // One unknown sender is enough for a human to look at the deposit.
+            // One unknown source already sends the deposit to manual review.
             if spent.is_none() {
                 break;
             }
@@ -108,8 +115,8 @@ pub(super) async fn name_source_addresses(
     Ok(())
 }
 
-/// The outputs of a transaction in the node's index. Empty if it isn't there, or can't be read, because
-/// one odd transaction must not hold up the block.
+/// Fetches a transaction's outputs from the node's index. Returns none if it is missing or
+/// unparsable, because one malformed transaction must not block scanning.
 async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
     match node.rpc.request::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
         Ok(response) => {
@@ -121,9 +128,11 @@ async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeEr
     }
 }
 
-/// Finds the confirmed transaction that spent an output, on networks where signatures change a
-/// transaction's id. Takes one call while no block spends the output, and otherwise searches blocks
-/// as [`BitcoinNode::transaction_status`] does.
+/// Finds the confirmed transaction that spent an output. Applies only to Bitcoin Cash, where the
+/// txid depends on the signatures.
+///
+/// Takes one call while the output is unspent, and otherwise walks back through blocks like
+/// [`BitcoinNode::transaction_status`].
 pub(super) async fn spender(
     node: &BitcoinNode,
     spent: &OutPoint,
@@ -138,7 +147,7 @@ pub(super) async fn spender(
     }
     let mut next = Some(node.tip().await?.hash);
     while let Some(hash) = next {
-        // After a reorg the caller asks again.
+        // The block was reorged out. The caller retries later.
         let Some(block) = node.block(&hash).await? else { return Ok(None) };
         if let Some(spender) =
             block.transactions.iter().find(|transaction| transaction.inputs.contains(spent))

@@ -1,9 +1,9 @@
-//! Reads the UTXOs of some addresses from the chain (`scantxoutset`), without the memory pool and
-//! the node's wallet.
+//! Lists the confirmed UTXOs of a set of addresses for reconciliation, using `scantxoutset`.
+//! Neither the mempool nor the node's wallet is consulted.
 //!
-//! The node reads all UTXOs of the chain, which takes a moment on a test chain and minutes on a
-//! mainnet, and continues even if the caller has gone. It runs only one scan at a time. btcd
-//! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
+//! The node reads its entire UTXO set, which takes minutes on a mainnet. It runs one scan at a
+//! time, and continues even if the caller disconnects. btcd lacks this call, so there the client
+//! calls `gettxout` for each UTXO recorded in the event log.
 
 use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};
 use crate::{NodeError, OnChainBalance, OnChainBalances, hash::Hash};
@@ -17,7 +17,7 @@ use strongroom_domain::{
 
 const SCAN: &str = "scantxoutset";
 const LOOK_UP: &str = "gettxout";
-/// On a slow disk, a scan of Bitcoin's UTXOs takes hours.
+/// Scanning Bitcoin's UTXO set takes hours on a slow disk.
 const SCAN_TIME_LIMIT: Duration = Duration::from_hours(6);
 
 #[derive(Deserialize)]
@@ -49,14 +49,14 @@ struct Output {
     script: ScriptResponse,
 }
 
-/// Scans the chain for the UTXOs of these addresses. `None` while the node is busy with another scan.
+/// Scans the UTXO set for these addresses. Returns `None` while the node is busy with another scan.
 pub(super) async fn scan(
     node: &BitcoinNode,
     addresses: &[Address],
 ) -> Result<Option<OnChainBalances>, NodeError> {
     let descriptors: Vec<_> = addresses.iter().map(|address| format!("addr({address})")).collect();
     let before = node.tip().await?;
-    // Not repeated, because the node would still be busy with the first scan.
+    // Never retried, because the node would still be busy with the first scan.
     let request = json!(["start", descriptors]);
     let result = node.rpc.request_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
     let result =
@@ -76,7 +76,7 @@ pub(super) async fn scan(
         return Err(node.rpc.unavailable("a block arrived during the scan"));
     };
     let mut held = Vec::with_capacity(response.unspents.len());
-    // A UTXO with CashTokens isn't counted, because spending it would burn its tokens.
+    // UTXOs with CashTokens aren't counted, because spending them would burn the tokens.
     for unspent in response.unspents.into_iter().filter(|unspent| unspent.tokens.is_none()) {
         let outpoint = OutPoint { txid: unspent.txid.0, vout: unspent.vout };
         let confirmations = at.height.saturating_add(1).saturating_sub(unspent.height);
@@ -86,7 +86,7 @@ pub(super) async fn scan(
     Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
 }
 
-/// Reads one UTXO. `None` if its script has no address.
+/// Parses one UTXO. Returns `None` if its script has no address.
 fn utxo(
     node: &BitcoinNode,
     outpoint: OutPoint,
@@ -103,8 +103,8 @@ fn utxo(
     }))
 }
 
-/// See [`ChainNode::look_up`](crate::ChainNode::look_up). `None` if the node can scan: then [`scan`]
-/// finds more than the UTXOs that the log knows.
+/// Implements [`ChainNode::look_up`](crate::ChainNode::look_up). Returns `None` if the node
+/// supports [`scan`], which also finds UTXOs that the event log doesn't have.
 pub(super) async fn look_up(
     node: &BitcoinNode,
     outpoints: &[OutPoint],
@@ -139,6 +139,7 @@ pub(super) async fn progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError
     }
 }
 
+/// Returns the progress of the node's running scan in percent, or `None` if it is idle.
 async fn scan_progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
     #[derive(Deserialize)]
     struct Status {

@@ -1,5 +1,8 @@
-//! Blocks, and the outputs that pay us in them. An output counts as a whole or not at all, because whoever spends
-//! it must spend everything in it.
+//! Finds Cardano deposits in blocks, and lists UTXOs for reconciliation.
+//!
+//! An output can hold ADA and several native tokens, and must be spent as a whole. It is therefore
+//! credited either entirely or not at all: an output is ignored if it holds a token that the policy
+//! doesn't list, or a reference script.
 
 use super::{BlockResponse, CardanoNode, TransactionResponse, absent};
 use crate::{
@@ -16,7 +19,7 @@ use strongroom_domain::{
     wallet::OutPoint,
 };
 
-/// An address that takes part in a block, and the transactions in which it does.
+/// An address that appears in a block, and the transactions in which it appears.
 #[derive(Deserialize)]
 struct InvolvedAddress {
     address: String,
@@ -28,6 +31,7 @@ struct TransactionId {
     tx_hash: Hash<Txid>,
 }
 
+/// The response to `txs/{id}/utxos`.
 #[derive(Deserialize)]
 struct Contents {
     inputs: Option<Vec<Input>>,
@@ -37,16 +41,18 @@ struct Contents {
 #[derive(Deserialize)]
 struct Input {
     address: String,
-    /// Collateral is spent only if a script has failed, and other inputs only if none has.
+    /// Whether the input is collateral. If a script fails, only collateral is spent; otherwise only
+    /// the other inputs are.
     #[serde(default)]
     collateral: bool,
-    /// The transaction reads this output, but doesn't spend it.
+    /// Whether it is a reference input, which is read but not spent.
     #[serde(default)]
     reference: bool,
 }
 
 impl Contents {
-    /// The addresses that paid. `None` if an address is unknown, or if there are too many.
+    /// Returns the addresses of all inputs. `None` if any is unknown, or if there are more than
+    /// [`MAX_SOURCE_ADDRESSES`].
     fn source_addresses(&self) -> Option<BTreeSet<Address>> {
         let source_addresses = self.inputs.as_ref()?.iter().map(|input| input.address.parse().ok());
         let source_addresses: Option<BTreeSet<_>> = source_addresses.collect();
@@ -60,8 +66,8 @@ pub(super) struct Output {
     amount: Vec<Quantity>,
     #[serde(rename = "output_index")]
     index: u32,
-    /// Whether it returns what is left of collateral. It exists only if a script has failed, and others only if
-    /// none has.
+    /// Whether the output is the collateral return. If a script fails, only this output is created;
+    /// otherwise only the others are.
     #[serde(default)]
     collateral: bool,
     reference_script_hash: Option<String>,
@@ -80,14 +86,16 @@ struct Unspent {
 
 #[derive(Deserialize)]
 struct Quantity {
-    /// `lovelace`, or the minting policy and the name of a token.
+    /// `lovelace`, or a token's policy ID followed by its asset name.
     unit: String,
     quantity: Amount,
 }
 
 impl Output {
-    /// The amounts in this output, if we can spend it. The error has the token that no quorum has admitted, or nothing
-    /// if the output contains a script, which would raise the fee for spending it.
+    /// Returns the output's amount of each asset, if the output is creditable.
+    ///
+    /// The error is the ID of a token that the policy doesn't list, or `None` if the output has a
+    /// reference script, which would raise the fee for spending it.
     fn sums(&self, network: Network, tokens: &Tokens) -> Result<AssetAmounts, Option<Address>> {
         if self.reference_script_hash.is_some() {
             return Err(None);
@@ -104,7 +112,7 @@ impl Output {
 }
 
 impl CardanoNode {
-    /// The block at this height, with the payments to our addresses.
+    /// Fetches the block at `height` and extracts its payments to our addresses.
     pub(super) async fn payments_to_us(
         &self,
         height: u64,
@@ -115,10 +123,10 @@ impl CardanoNode {
         let Some(BlockResponse { hash: Hash(hash), previous_block, .. }) = response else {
             return Ok(None);
         };
-        // The node that responds now may be behind, or the chain has replaced the block.
+        // A 404 means that this call reached a lagging node, or that the block was reorged out.
         let involved = absent(self.list(&format!("blocks/{hash}/addresses")).await)?;
         let Some(involved): Option<Vec<InvolvedAddress>> = involved else { return Ok(None) };
-        // Each transaction takes two calls, so only those in which our addresses take part are read.
+        // Each transaction costs two calls, so fetch only those that involve our addresses.
         let mut ours = BTreeSet::new();
         let mut transactions = BTreeSet::new();
         for InvolvedAddress { address, transactions: ids } in involved {
@@ -150,7 +158,7 @@ impl CardanoNode {
                         tracing::error!(
                             transaction = id.as_str(),
                             place,
-                            "a payment to us isn't credited"
+                            "output with an unlisted token or a reference script is not credited"
                         );
                         ignored.extend(unknown);
                     }
@@ -162,7 +170,8 @@ impl CardanoNode {
         Ok(Some(ScannedBlock { at, previous, arrivals, ignored }))
     }
 
-    /// The outputs that a transaction has spent and created.
+    /// Returns the inputs that a transaction actually spent and the outputs that it actually
+    /// created, depending on whether its scripts succeeded.
     async fn contents(&self, id: &Txid) -> Result<Contents, NodeError> {
         let missing = || self.rpc.unavailable(format!("it lacks the transaction {id}"));
         let transaction: Option<TransactionResponse> = self.find(&format!("txs/{id}")).await?;
@@ -176,7 +185,7 @@ impl CardanoNode {
         Ok(Contents { inputs, outputs })
     }
 
-    /// The transaction that others made up to this height and that has spent one of these UTXOs.
+    /// Describes a transaction at or below `height` that spent one of these UTXOs, if there is one.
     pub(super) async fn find_spender(
         &self,
         spends: &Spends,
@@ -198,7 +207,7 @@ impl CardanoNode {
         Ok(None)
     }
 
-    /// The UTXOs of these addresses now. Nodes don't know earlier states.
+    /// Returns the current UTXOs of these addresses. The API has no historical state.
     pub(super) async fn utxos(
         &self,
         scope: ScanScope<'_>,
@@ -208,7 +217,7 @@ impl CardanoNode {
         let mut heights = BTreeMap::new();
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
-            // Nodes don't know addresses that were never paid.
+            // The API returns 404 for an address that was never paid.
             let unspent = absent(self.list(&format!("addresses/{address}/utxos")).await)?;
             let unspent: Vec<Unspent> = unspent.unwrap_or_default();
             for unspent in unspent {
@@ -228,7 +237,7 @@ impl CardanoNode {
                 held.extend(sums.into_iter().map(|(asset, amount)| {
                     let address = address.clone();
                     let outpoint = Some(outpoint.clone());
-                    // The confirmations are counted below, from the last block.
+                    // Confirmations are filled in below, once the tip is known.
                     (height, OnChainBalance { address, asset, amount, outpoint, confirmations: 0 })
                 }));
             }
@@ -242,7 +251,8 @@ impl CardanoNode {
     }
 }
 
-/// A payment for each asset of an output. Tokens come first ([`DepositSeen::place_in`]).
+/// Returns one payment for each asset in an output. Tokens must come before ADA: see
+/// [`DepositSeen::place_in`].
 fn payments_in<'a>(
     transaction: &Txid,
     output: &Output,
@@ -251,7 +261,7 @@ fn payments_in<'a>(
     sums: AssetAmounts,
 ) -> impl Iterator<Item = IncomingPayment> + use<'a> {
     let outpoint = format!("{transaction}:{}", output.index);
-    // Native coins are the first asset of a network.
+    // The native asset sorts first, so reversing puts it last.
     sums.into_iter().rev().map(move |(asset, amount)| {
         let place = if asset.is_native() {
             outpoint.clone()

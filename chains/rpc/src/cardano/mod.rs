@@ -1,5 +1,7 @@
-//! Client of Blockfrost's REST API, which several programs serve beside a node of one's own, and Blockfrost as a
-//! service.
+//! The [`ChainNode`] client for Cardano, which uses the Blockfrost REST API.
+//!
+//! The endpoint can be the hosted Blockfrost service, or one of several compatible servers that run
+//! next to a self-hosted node.
 
 mod block;
 mod submission;
@@ -20,9 +22,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
-/// One response has at most so many entries of a list.
+/// The maximum number of entries in one page of a list.
 const PAGE_SIZE: usize = 100;
 
+/// A client for a Blockfrost-compatible Cardano API.
 pub struct CardanoNode {
     rpc: Transport,
     network: Network,
@@ -33,18 +36,19 @@ pub struct CardanoNode {
 #[derive(Deserialize)]
 struct BlockResponse {
     hash: Hash<BlockHash>,
-    /// `None` for the first block.
+    /// `None` for the genesis block.
     height: Option<u64>,
-    /// `None` for blocks of the first years.
+    /// `None` for some blocks from the chain's first years.
     slot: Option<u64>,
     previous_block: Option<Hash<BlockHash>>,
 }
 
+/// The protocol parameters that determine fees and the minimum value of an output.
 #[derive(Deserialize)]
 struct Parameters {
     min_fee_a: u64,
     min_fee_b: u64,
-    /// A number in a string.
+    /// A decimal integer, encoded as a string.
     coins_per_utxo_size: Option<String>,
 }
 
@@ -52,14 +56,14 @@ struct Parameters {
 struct TransactionResponse {
     block: Hash<BlockHash>,
     block_height: u64,
-    /// False if a script failed. Then only the collateral was spent.
+    /// `false` if a script failed, in which case only the collateral was spent.
     valid_contract: bool,
 }
 
 impl CardanoNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        // The CAIP-2 id has the number of the address format before the network's.
+        // The CAIP-2 reference is `<address network ID>-<network magic>`.
         let chain_id_check = ChainIdCheck {
             method: "genesis",
             params: json!({}),
@@ -70,12 +74,12 @@ impl CardanoNode {
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// `None` if there is no such thing.
+    /// Fetches a resource. Returns `None` on HTTP 404.
     async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, NodeError> {
         absent(self.rpc.request(path, json!({})).await)
     }
 
-    /// All entries of a list.
+    /// Fetches all pages of a list.
     async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, NodeError> {
         let mut items = Vec::new();
         for page in 1_u32.. {
@@ -90,7 +94,7 @@ impl CardanoNode {
         Ok(items)
     }
 
-    /// The last block, and its slot.
+    /// Returns the tip and its slot.
     async fn last_block(&self) -> Result<(BlockRef, u64), NodeError> {
         const METHOD: &str = "blocks/latest";
         let BlockResponse { hash: Hash(hash), height, slot, .. } =
@@ -115,7 +119,7 @@ impl CardanoNode {
     }
 }
 
-/// Returns `None` if the node reports that it has no such thing.
+/// Maps HTTP 404 to `None`.
 fn absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     absent_if(response, |code, _| code == 404)
 }

@@ -1,5 +1,6 @@
-//! Submits transactions, and interprets a node's refusal. Unknown errors stay errors, and the caller tries
-//! again.
+//! Broadcasts Cardano transactions and classifies the node's rejections.
+//!
+//! An unrecognized response is reported as an unavailable node, and the caller retries.
 
 use super::CardanoNode;
 use crate::{BroadcastOutcome, NodeError, RejectionReason, transport::shorten, verdict::Verdict};
@@ -7,9 +8,11 @@ use strongroom_chains::SignedTx;
 
 const METHOD: &str = "tx/submit";
 
-/// The ledger's errors for refused transactions, with their meaning. A transaction that is already in a block or in
-/// the node's memory pool counts as one whose inputs are spent, so the caller looks for the transaction itself then.
-/// Nodes name several errors, so the first in this order counts.
+/// Cardano ledger errors and their meaning. A response can contain several, so the first match in
+/// this order wins.
+///
+/// A transaction that is already in a block or in the mempool is rejected as having spent inputs,
+/// so on `Superseded` the caller must look up the transaction itself.
 const REFUSALS: [(&str, RejectionReason); 5] = [
     ("BadInputsUTxO", RejectionReason::Superseded),
     ("All inputs are spent", RejectionReason::Superseded),
@@ -24,6 +27,7 @@ fn refusal(status: u16, message: &str) -> Option<RejectionReason> {
 }
 
 impl CardanoNode {
+    /// Implements [`ChainNode::submit`](crate::ChainNode::submit).
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let (status, body) =
             self.rpc.post(METHOD, "application/cbor", signed.raw.0.clone()).await?;
@@ -31,7 +35,7 @@ impl CardanoNode {
         if status == 200 {
             return self.rpc.accepted(METHOD, &message.trim().trim_matches('"').into(), signed);
         }
-        // For example, the status is 425 if the node's memory pool is full.
+        // For example, HTTP 425 means that the node's mempool is full.
         let unknown = || format!("it responds with HTTP {status}: {}", shorten(&message));
         let reason = refusal(status, &message).ok_or_else(|| self.rpc.unavailable(unknown()))?;
         Ok(Verdict::No(reason).with_message(&message))

@@ -1,5 +1,13 @@
-//! Compares what the log knows of wallets with what a node reports. A node searches for minutes while the log goes
-//! on. So the log's side is copied before the search, and what the log learns during it is no discrepancy.
+//! Reconciles the wallet funds recorded in the event log with those that a node reports. Used by
+//! the server's reconciliation job and by observers.
+//!
+//! A node's scan can take minutes, during which the log keeps growing. So [`WalletScan::start`]
+//! copies the recorded funds first, and [`WalletScan::compare`] allows for what was recorded in the
+//! meantime.
+//!
+//! A transfer is *booked* once the log records it as confirmed and deducts it from the wallet's
+//! funds. An *attempt* is one of a transfer's transactions, such as the original or a fee bump. An
+//! *item* is one token ID of an ERC-721 or ERC-1155 collection.
 
 #[cfg(test)]
 mod tests;
@@ -23,42 +31,49 @@ use strongroom_domain::{
 };
 use tokio::task::yield_now;
 
-/// A node's search for everything at the addresses of a network's wallets. For UTXOs it reads its whole chain, and
-/// continues to do so even if this is dropped.
+/// A scan of the on-chain funds of all wallets on one network.
+///
+/// On UTXO networks the node reads its entire UTXO set, and continues even if this value is
+/// dropped.
 pub struct WalletScan {
     network: Network,
     node: Arc<dyn ChainNode>,
-    /// The unfinalized transfers that the log had already booked when the search began.
+    /// Transfers that were booked, but not finalized, when the scan began.
     booked: BTreeSet<TransferId>,
-    /// The transfers that it had not booked yet. They can be booked and finalized before the search ends.
+    /// Transfers that were not yet booked. Their attempts are kept here because they may be booked
+    /// and finalized before the scan ends.
     unbooked: BTreeMap<TransferId, Attempts>,
-    /// What the log knew when the search began.
+    /// Each wallet's recorded funds when the scan began.
     recorded: BTreeMap<WalletId, RecordedFunds>,
     /// The wallet of each address.
     owners: HashMap<Address, WalletId>,
-    /// What the node found, and whether it could only look up the UTXOs that the log has. `None` if the node is busy
+    /// The node's result, to be awaited and passed to [`Self::compare`]. `None` if the node is busy
     /// with another scan.
+    ///
+    /// The flag is `true` if the node could only look up the recorded UTXOs, and so can't reveal a
+    /// surplus.
     pub response: NodeFuture<'static, Option<(OnChainBalances, bool)>>,
 }
 
-/// The log's side and the chain's, for each asset of each wallet.
+/// The recorded and on-chain balances of each wallet and asset.
 pub struct ScanResult {
-    /// The chain's state after this block.
+    /// The block as of which the on-chain balances were read.
     pub block: BlockRef,
-    /// Also has those where both sides are equal.
+    /// One comparison per wallet and asset, including those whose two sides are equal.
     pub balances: Vec<DiscrepancyKind>,
-    /// The total of each asset that each wallet has on its chain.
+    /// Each wallet's on-chain total of each asset.
     pub on_chain: BTreeMap<(WalletId, Asset), Amount>,
     /// See [`OnChainBalances::unreadable`].
     pub unreadable: BTreeSet<Asset>,
-    /// How much of a shortfall our own transactions can explain, because they are in `block` or below, but the log
-    /// had not booked them when the search began. Empty for UTXOs, where `balances` already allows for this.
+    /// How much of a shortfall is explained by our own transactions that were mined at or below
+    /// `block`, but not yet booked when the scan began. Empty on UTXO networks, where `balances`
+    /// already allows for them.
     pub unbooked: BTreeMap<ReconciledRecord, Amount>,
 }
 
 impl WalletScan {
-    /// Copies what the log knows of the network's wallets, and prepares the node's search for their funds after the
-    /// block at `height`. Returns `None` if no wallet of the network has an address.
+    /// Copies the recorded funds of the network's wallets, and prepares a scan of their on-chain
+    /// funds as of `height`. Returns `None` if no wallet on the network has an address.
     pub async fn start(
         log: &impl ReadState,
         network: Network,
@@ -99,7 +114,8 @@ impl WalletScan {
         Some(Self { network, node, booked, unbooked, recorded, owners, response })
     }
 
-    /// Compares the node's response with the log. A UTXO that the log lacks counts once it has `required` confirmations.
+    /// Compares the node's result with the recorded funds. An unrecorded UTXO counts as a surplus
+    /// only once it has `required` confirmations.
     pub async fn compare(
         self,
         log: &impl ReadState,
@@ -134,11 +150,11 @@ impl WalletScan {
     }
 }
 
-/// Returns the UTXOs that the node didn't find because one of our transactions has spent them. A busy wallet would
-/// otherwise have a shortfall in every comparison.
+/// Returns the recorded UTXOs that are missing on chain because our own transactions spent them.
+/// Without this, a busy wallet would show a shortfall in every comparison.
 ///
-/// It isn't enough that we have signed a transaction with the UTXO, because an attacker may have spent it first. So
-/// the node must have one of the transfer's attempts, in its mempool or in a block.
+/// Having signed a transaction that spends the UTXO isn't enough, because an attacker may have
+/// spent it first. The node must have one of the transfer's attempts, in its mempool or in a block.
 async fn spent_by_us(
     log: &impl ReadState,
     node: &dyn ChainNode,
@@ -161,7 +177,8 @@ async fn spent_by_us(
     let outpoints = held.iter().filter_map(|held| held.outpoint.as_ref());
     let with_change: BTreeSet<&Txid> = outpoints.map(|outpoint| &outpoint.txid).collect();
     for (txids, inputs) in inputs_by_txids {
-        // Change proves a transaction at any depth, also on a node without a transaction index.
+        // An unspent change output proves that the transaction was mined, at any depth and even on
+        // a node without a transaction index.
         let mut is_ours = txids.iter().any(|txid| with_change.contains(txid));
         for txid in &txids {
             is_ours = is_ours || node.status(txid, height).await? != TransactionStatus::Unknown;
@@ -173,15 +190,15 @@ async fn spent_by_us(
     Ok(spent)
 }
 
-/// Returns the transfers that the log has booked, but not yet finalized.
+/// Returns the transfers that are booked but not yet finalized.
 fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
     let is_confirmed =
         |id: &TransferId| matches!(state.transfers.get(id), Some(Transfer::Confirmed(_)));
     state.open_transfers.iter().copied().filter(is_confirmed).collect()
 }
 
-/// Returns the attempts of the network's open transfers, except for those in `booked`. There are none on a network with
-/// UTXOs, where each UTXO shows whether we have spent it.
+/// Returns the attempts of the network's open transfers, except those in `booked`. Empty on UTXO
+/// networks, where [`spent_by_us`] accounts for each UTXO individually.
 fn unbooked_transfers(
     state: &State,
     network: Network,
@@ -196,11 +213,12 @@ fn unbooked_transfers(
     on_network.map(|(id, attempts)| (id, attempts.clone())).collect()
 }
 
-/// Adds up what these transfers have taken out of wallets, up to the block at `height`. The log books a withdrawal some
-/// seconds after its block, and the fee of a cancellation only once that is finalized.
+/// Sums what these transfers took out of each wallet, up to and including the block at `height`.
+/// This covers the delay in booking: a withdrawal is booked some seconds after its block, and the
+/// fee of a cancellation only at finalization.
 ///
-/// Pending transactions and those in later blocks don't count, because they haven't lowered the compared balances: a
-/// steady stream of them would hide a loss of their size.
+/// Pending transactions and those in later blocks are excluded, because they haven't lowered the
+/// compared balances. Otherwise a steady stream of them would mask a loss of the same size.
 async fn spending(
     node: &dyn ChainNode,
     transfers: &BTreeMap<TransferId, Attempts>,
@@ -232,8 +250,8 @@ async fn spending(
     Ok(spending)
 }
 
-/// Copies a wallet's addresses, and what the log knows of its funds. Adds the items that may be there to `items`.
-/// Copies in small parts, so that others can use the log in between.
+/// Copies a wallet's addresses and recorded funds, and adds the items that it may hold to `items`.
+/// Works in batches and yields between them, so that appends to the log aren't blocked for long.
 async fn copy(
     log: &impl ReadState,
     wallet: WalletId,
@@ -250,7 +268,7 @@ async fn copy(
     Some((addresses, recorded))
 }
 
-/// Adds up what each wallet has of each asset on its chain.
+/// Sums each wallet's on-chain amounts by asset.
 fn totals(
     by_wallet: &BTreeMap<WalletId, Vec<OnChainBalance>>,
 ) -> BTreeMap<(WalletId, Asset), Amount> {
@@ -263,51 +281,53 @@ fn totals(
     totals
 }
 
-/// What the log knows of a wallet's funds when a node begins to look for them. It looks for minutes on a mainnet, and the log goes on meanwhile.
+/// A copy of a wallet's recorded funds, taken when the scan begins.
 enum RecordedFunds {
     Utxos(RecordedUtxos),
     Balances {
         /// The balance of each asset at each address.
         recorded: BTreeMap<(Asset, Address), Amount>,
-        /// The deposits that wait for confirmations. A node that reports its current balances already counts them.
+        /// Deposits awaiting confirmations. A node that reports current balances already includes
+        /// them.
         confirming: Vec<DepositSeen>,
     },
 }
 
-/// One asset of a wallet, as each side counts it.
+/// A wallet's total of one asset, as recorded and as found on chain.
 #[derive(Default)]
 struct Sides {
     ledger: Amount,
     chain: Amount,
-    /// Addresses at which the chain has more.
+    /// Addresses whose on-chain balance exceeds the recorded one.
     more: Vec<Address>,
 }
 
-/// What the log knows of a wallet's UTXOs.
+/// A copy of a wallet's recorded UTXOs.
 struct RecordedUtxos {
     /// The network's native asset.
     native: Asset,
     utxos: BTreeMap<OutPoint, (AssetAmounts, UtxoLocation)>,
-    /// Our transactions that the chain may take. Their change is ours.
+    /// Our signed transactions that may still be mined. Their change outputs are not a surplus.
     transactions: BTreeSet<Txid>,
 }
 
-/// Where a UTXO is, by the log.
+/// Whether a recorded UTXO is expected on chain.
 #[derive(Clone, Copy)]
 enum UtxoLocation {
     OnChain,
-    /// A transaction of ours has spent it.
+    /// Spent by one of our transactions.
     Spent,
-    /// The chain took it back.
+    /// Removed by a reorg.
     Gone,
 }
 
-/// How many addresses, UTXOs or accounts are copied at a time. There is a limit because the log gets no entry
-/// meanwhile.
+/// How many addresses, UTXOs or accounts are copied per read of the state. Bounded because a read
+/// blocks appends to the event log.
 pub const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
 
 impl RecordedFunds {
-    /// Begins a copy of the wallet's funds, which is empty at first. `None` if there is no such wallet.
+    /// Starts an empty copy of the wallet's funds. Returns `None` if there is no such active
+    /// wallet.
     fn begin(state: &State, wallet: WalletId) -> Option<Self> {
         let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
         Some(match &active_wallet.funds {
@@ -322,8 +342,9 @@ impl RecordedFunds {
         })
     }
 
-    /// Adds the wallet's next addresses to `addresses`, and the items that may be there to `items`. Copies
-    /// their balances. Returns whether there may be more.
+    /// Copies the next batch of the wallet's addresses into `addresses`, along with their recorded
+    /// balances, and adds the items that they may hold to `items`. Returns whether there may be
+    /// more.
     fn copy_addresses(
         &mut self,
         state: &State,
@@ -358,7 +379,8 @@ impl RecordedFunds {
             addresses.push(address.clone());
             copied = copied.saturating_add(1);
         }
-        // In the same read as the balances, so that a deposit that is credited meanwhile counts exactly once.
+        // Copied in the same read as the balances, so that a deposit credited between reads counts
+        // exactly once.
         if let Self::Balances { confirming, .. } = self {
             let batch = addresses.get(addresses.len().saturating_sub(copied)..).unwrap_or_default();
             confirming.extend(confirming_deposits(state, wallet, batch).cloned());
@@ -366,7 +388,7 @@ impl RecordedFunds {
         copied == COPY_BATCH
     }
 
-    /// Copies the wallet's next UTXOs. Returns whether there are more.
+    /// Copies the next batch of the wallet's UTXOs. Returns whether there may be more.
     fn copy_utxos(&mut self, state: &State, wallet: WalletId) -> bool {
         let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         let utxos = active_wallet.and_then(|active_wallet| active_wallet.funds.utxos().ok());
@@ -376,7 +398,7 @@ impl RecordedFunds {
         }
     }
 
-    /// The wallet's UTXOs. A wallet with balances has none.
+    /// Returns the recorded outpoints. Empty on account-based networks.
     fn outpoints(&self) -> impl Iterator<Item = &OutPoint> {
         let utxos = match self {
             Self::Utxos(recorded) => Some(&recorded.utxos),
@@ -385,7 +407,7 @@ impl RecordedFunds {
         utxos.into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// The UTXOs that should be on the chain, but that the node didn't find.
+    /// Returns the UTXOs that are expected on chain, but that the node didn't find.
     fn missing(&self, held: &[OnChainBalance]) -> Vec<&OutPoint> {
         let Self::Utxos(recorded) = self else { return Vec::new() };
         let unspent: BTreeSet<_> = held.iter().filter_map(|held| held.outpoint.as_ref()).collect();
@@ -403,8 +425,8 @@ impl RecordedFunds {
         }
     }
 
-    /// Compares the copy with what a node found after `block`, for each asset. `is_recorded` says whether the
-    /// log has a UTXO now.
+    /// Compares the copy with what the node found as of `block`, asset by asset. `is_recorded`
+    /// checks an outpoint against the log's current state.
     fn compare(
         &self,
         wallet: WalletId,
@@ -421,7 +443,7 @@ impl RecordedFunds {
             }
         };
         let compared = sides.into_iter().map(|(asset, Sides { ledger, chain, mut more })| {
-            // A surplus at several addresses names none of them.
+            // Report an address only if it is the only one with a surplus.
             let address = more.pop().filter(|_| more.is_empty());
             DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block: block.clone() }
         });
@@ -429,14 +451,14 @@ impl RecordedFunds {
     }
 }
 
-/// Adds to a sum, which stays at 2^128 - 1 instead of overflowing. Anybody can send our addresses that many items of
-/// some collections, and this must not stop the comparison of other assets.
+/// Adds to a sum, saturating at 2^128 - 1. In some collections an attacker can mint that many units
+/// to our addresses, which must not prevent reconciling other assets.
 fn add(sum: &mut Amount, amount: Amount) {
     *sum = sum.checked_add(amount).unwrap_or(Amount::new(u128::MAX));
 }
 
-/// Returns the deposits that wait for compliance, by address. The chain's balance has them, and the
-/// wallet's funds don't.
+/// Returns the deposits that are pending screening, by address. They are part of the on-chain
+/// balance, but not yet of the wallet's recorded funds.
 fn checked_deposits(state: &State, wallet: WalletId) -> BTreeMap<&Address, Vec<&DepositSeen>> {
     let mut by_address: BTreeMap<&Address, Vec<&DepositSeen>> = BTreeMap::new();
     let deposits = state.checked_deposits.iter().filter_map(|id| state.deposits.get(id)?.seen());
@@ -446,7 +468,7 @@ fn checked_deposits(state: &State, wallet: WalletId) -> BTreeMap<&Address, Vec<&
     by_address
 }
 
-/// Returns the deposits to these sorted addresses that wait for confirmations.
+/// Returns the deposits to `addresses` that await confirmations. `addresses` must be sorted.
 fn confirming_deposits<'a>(
     state: &'a State,
     wallet: WalletId,
@@ -458,8 +480,8 @@ fn confirming_deposits<'a>(
     to_wallet.filter(|seen| addresses.binary_search(&seen.address).is_ok())
 }
 
-/// Adds up what is at each address. The log's side includes the `arrived` deposits, which would otherwise hide a
-/// shortfall of their size.
+/// Totals the recorded and on-chain balances of each asset. The recorded side includes the
+/// unconfirmed deposits in `arrived`, which would otherwise mask a shortfall of the same size.
 fn balances<'a>(
     recorded: &BTreeMap<(Asset, Address), Amount>,
     arrived: impl Iterator<Item = &'a DepositSeen>,
@@ -487,8 +509,8 @@ fn balances<'a>(
     sides
 }
 
-/// Returns the items, such as NFTs, that may be at an address: those that are there by the log, and those in which its
-/// client has an account. The latter may have arrived before the account was opened.
+/// Returns the items that an address may hold: those recorded there, and those for which its client
+/// has an account. The latter may have arrived before the account was opened.
 fn possible_items(
     state: &State,
     account: &ChainAccount,
@@ -510,8 +532,9 @@ impl RecordedUtxos {
         self.utxos.insert(utxo.outpoint.clone(), (utxo.sums(self.native), location));
     }
 
-    /// Copies the next free UTXOs, and after the last one those that are reserved. In this order, a UTXO that is
-    /// reserved between two calls is copied too.
+    /// Copies the next batch of free UTXOs, and after the last batch the reserved ones. This order
+    /// ensures that a UTXO reserved between two calls is still copied. Returns whether there may be
+    /// more.
     fn copy(&mut self, state: &State, utxos: &UtxoSet) -> bool {
         let last = self.utxos.last_key_value().map(|(outpoint, _)| outpoint.clone());
         let last = last.map_or(Bound::Unbounded, Bound::Excluded);
@@ -534,7 +557,8 @@ impl RecordedUtxos {
         false
     }
 
-    /// Returns both sides of each asset. A UTXO that the log has learnt of since the copy is not a discrepancy.
+    /// Returns both totals for each asset. A UTXO recorded since the copy was taken is not a
+    /// discrepancy.
     fn compare(
         &self,
         held: &[OnChainBalance],
@@ -572,14 +596,14 @@ impl RecordedUtxos {
     }
 }
 
-/// The ids of a transfer's transactions that its chain may take.
+/// Returns the txids of a transfer's signed attempts, any of which may be mined.
 fn transactions(state: &State, transfer: TransferId) -> BTreeSet<Txid> {
     let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
     let complete = attempts.into_iter().flat_map(|attempts| attempts.complete.values());
     complete.map(|attempt| attempt.signed.transaction.clone()).collect()
 }
 
-/// What the log now says of a UTXO that it had when the scan began.
+/// The current state of a UTXO that was recorded when the scan began.
 enum UtxoUse {
     Free,
     /// A transfer has reserved it. `txids` are those of its signed attempts, if any.
@@ -602,7 +626,8 @@ fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
     }
 }
 
-/// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.
+/// Returns whether the output is recorded as a UTXO, or as a deposit that awaits confirmations or
+/// screening.
 fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
     let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
     active_wallet.is_some_and(|active_wallet| {

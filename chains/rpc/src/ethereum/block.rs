@@ -1,6 +1,8 @@
-//! Reads blocks and receipts. A receipt is Ethereum's word for what became of a transaction. Those of strangers are read
-//! as an `Outcome` with few fields, because an odd one must not hold up the block's deposits. Those of our own
-//! transactions also tell the fee. Nothing is verified here: the node has done that.
+//! Response types for EVM blocks and transaction receipts.
+//!
+//! Third-party receipts are parsed as a minimal [`Outcome`], so that an unusual one can't block the
+//! deposits in its block. Receipts of our own transactions are parsed as a [`Receipt`], which adds
+//! the fee. Nothing is verified here: validation is left to the node.
 
 use serde::Deserialize;
 use strongroom_chains::parse_address;
@@ -28,31 +30,31 @@ pub(super) struct Transaction {
     pub(super) from: String,
     /// `None` if it creates a contract.
     pub(super) to: Option<String>,
-    /// It has up to 256 bits, even if the sender doesn't have that much.
+    /// The value in wei, as hex. It can be up to 256 bits, even if the sender can't afford that.
     value: String,
     pub(super) input: Option<String>,
 }
 
 impl Transaction {
-    /// The wei that it moves if it succeeds. 2^128 - 1 stands for all higher numbers.
+    /// Returns the wei that the transaction moves if it succeeds, saturating at 2^128 - 1.
     pub(super) fn value(&self) -> Result<u128, String> {
         let value = self.value.strip_prefix("0x").and_then(units);
-        value.ok_or_else(|| "a value that is not a number".to_owned())
+        value.ok_or_else(|| "a transaction's value is not a hexadecimal number".to_owned())
     }
 }
 
-/// Spells an address as the log does. Nodes write it in lower case.
+/// Normalizes an address, which nodes return in lowercase, to the canonical form in the event log.
 pub(super) fn address(network: Network, text: &str) -> Result<Address, String> {
     parse_address(network, text).map_err(|error| format!("{text}: {error}"))
 }
 
-/// The result of any transaction, with only those fields that no receipt of strangers lacks.
+/// The fields that every transaction's receipt has.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Outcome {
     transaction_hash: Hash<Txid>,
     block_hash: Hash<BlockHash>,
-    /// `None` in blocks from before October 2017, when nobody could pay us.
+    /// 1 for success. `None` before Byzantium (October 2017), which predates any deposit of ours.
     status: Option<Quantity>,
     pub(super) logs: Vec<Log>,
 }
@@ -62,7 +64,7 @@ impl Outcome {
         &self.transaction_hash.0
     }
 
-    /// Whether it is about this transaction in this block.
+    /// Returns whether this is the receipt of `transaction` in `block`.
     pub(super) fn is_of(&self, transaction: &Txid, block: &BlockHash) -> bool {
         self.id() == transaction && self.block_hash.0 == *block
     }
@@ -72,7 +74,7 @@ impl Outcome {
     }
 }
 
-/// The result of a transaction of ours.
+/// The receipt of one of our own transactions, including the fee.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Receipt {
@@ -80,24 +82,25 @@ pub(super) struct Receipt {
     pub(super) outcome: Outcome,
     pub(super) gas_used: Quantity<u64>,
     effective_gas_price: Quantity,
-    /// On Optimism, the price of publishing it on Ethereum.
+    /// On Optimism, the L1 data fee in wei.
     l1_fee: Option<Quantity>,
     block_number: Quantity<u64>,
 }
 
 impl Receipt {
-    /// False if the transaction `id` reverted. Fails if the receipt is another's, or doesn't clearly tell.
+    /// Returns `false` if the transaction `id` reverted. Fails if the receipt belongs to another
+    /// transaction, or has no valid status.
     pub(super) fn succeeded(&self, id: &Txid) -> Result<bool, String> {
         match self.outcome.status {
             _ if self.outcome.id() != id => {
-                Err(format!("the receipt is that of {}", self.outcome.id()))
+                Err(format!("the receipt belongs to transaction {}", self.outcome.id()))
             }
             Some(Quantity(status @ (0 | 1))) => Ok(status == 1),
             _ => Err("its status is neither 0 nor 1".to_owned()),
         }
     }
 
-    /// The wei that it cost beside its value. `None` on overflow.
+    /// Returns the gas fee plus any L1 data fee, in wei. `None` on overflow.
     pub(super) fn fee(&self) -> Option<u128> {
         let for_gas = u128::from(self.gas_used.0).checked_mul(self.effective_gas_price.0)?;
         for_gas.checked_add(self.l1_fee.map_or(0, |Quantity(fee)| fee))

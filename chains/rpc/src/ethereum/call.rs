@@ -1,6 +1,9 @@
-//! Finds out what a call of ours has taken and brought. Contracts don't log everything: no log shows native coins, and
-//! WETH logs no transfer when it wraps them. So the caller's balances before and after the block are compared with what
-//! the block's transactions and logs explain. This needs no tracing, which many nodes lack.
+//! Determines which assets our own contract calls spent and received.
+//!
+//! Event logs don't show everything: transfers of the native asset are never logged, and WETH logs
+//! no `Transfer` when it wraps. So this module compares the calling address's balances before and
+//! after the block with what the block's transactions and logs explain, and attributes the
+//! difference to the call. This avoids the tracing APIs, which many nodes lack.
 
 use super::{
     EthereumNode, RECEIPT,
@@ -19,15 +22,16 @@ use strongroom_domain::{
     Address, Amount, Asset, AssetAmounts, Network, Tokens, Txid, deposit::BlockRef,
 };
 
-/// Every node knows the balances of this many blocks. geth keeps 128, and Nethermind 64.
+/// How many recent blocks every node keeps the state of. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
 
-/// The two sides of an address's balance over a block. They are equal if the block explains the whole change.
+/// The sources and uses of one asset at an address during a block. They are equal if the block's
+/// transactions and logs explain the whole change in balance.
 #[derive(Clone, Copy, Default)]
 struct Flow {
-    /// The balance before the block, and all that is known to have arrived.
+    /// The opening balance plus all known inflows.
     sources: Amount,
-    /// The balance after the block, and all that is known to have left.
+    /// The closing balance plus all known outflows.
     uses: Amount,
 }
 
@@ -37,7 +41,7 @@ fn add(sum: &mut Amount, amount: Amount) {
     *sum = sum.saturating_add(amount);
 }
 
-/// Adds the tokens that a transaction's logs move to and from an address.
+/// Adds the token transfers to and from `caller` that a transaction logged.
 fn add_logged(
     flows: &mut Flows,
     outcome: &Outcome,
@@ -60,8 +64,9 @@ fn add_logged(
     }
 }
 
-/// Returns the sender and the contract, unless the transaction is a plain payment or an allowance. A payment of coins to
-/// a token's contract counts as a call, because it can bring tokens.
+/// Returns the sender and the contract if the transaction is a contract call from one of our
+/// addresses. Plain transfers and `approve` calls are excluded. Sending the native asset to a
+/// token's contract counts as a call, because it can yield tokens.
 fn caller_and_contract(
     transaction: &Transaction,
     payments: &mut PaymentCollector<'_>,
@@ -81,13 +86,14 @@ fn caller_and_contract(
 }
 
 impl EthereumNode {
-    /// Adds as deposits what our calls in this block have brought without a log.
+    /// Adds, as deposits, the assets that our calls in this block received without an event log.
     pub(super) async fn add_unlogged(
         &self,
         block: &Block,
         payments: &mut PaymentCollector<'_>,
     ) -> Result<(), NodeError> {
-        // If an address made several calls, the last one gets all that came, so that nothing counts twice.
+        // If an address made several calls, attribute everything to the last one, so that nothing
+        // is counted twice.
         let mut last_calls = BTreeMap::new();
         for transaction in &block.transactions {
             if let Some((caller, contract)) = caller_and_contract(transaction, payments) {
@@ -99,10 +105,11 @@ impl EthereumNode {
             for (asset, Flow { sources, uses }) in flows.unwrap_or_default() {
                 let amount = uses.saturating_sub(sources);
                 if !amount.is_zero() {
-                    // The prefix keeps a symbol of digits apart from the number of a log.
+                    // The `call.` prefix keeps an all-digit symbol from colliding with a log index.
                     let place = format!("{id}#call.{}", asset.symbol().to_lowercase());
                     let paid = Payment { asset, to: caller.clone(), amount };
-                    // Anybody can send coins through a contract in the same block, so their source addresses are unknown.
+                    // A third party can send the native asset through a contract in the same block,
+                    // so its source is unknown.
                     payments.add(
                         paid,
                         place,
@@ -136,7 +143,8 @@ impl EthereumNode {
         Ok((block_flows.is_some() || !taken.is_empty()).then_some(taken))
     }
 
-    /// Returns both sides for the native coins and each fungible token. `None` if the node has forgotten the balances.
+    /// Returns the flows of the native asset and each fungible token, or `None` if the node has
+    /// pruned that block's state.
     async fn flows(
         &self,
         block: &Block,
@@ -148,7 +156,7 @@ impl EthereumNode {
             Err(error @ NodeError::Rejected { .. })
                 if self.tip().await?.height.saturating_sub(height) >= KEPT_BLOCKS =>
             {
-                tracing::warn!(height, %error, "only reconciliation can find what a call did without a log");
+                tracing::warn!(height, %error, "state is pruned; only reconciliation can find the call's unlogged transfers");
                 return Ok(None);
             }
             flows => flows?,
@@ -159,16 +167,16 @@ impl EthereumNode {
                 add(&mut flow.uses, explained.uses);
             }
         }
-        // A sum that has reached 2^128 says nothing. Only a token's own contract can cause that.
+        // A saturated sum is meaningless. Only a token's own contract can cause one.
         flows.retain(|_, flow| flow.sources.max(flow.uses).units() < u128::MAX);
-        // Balances are read by height, so after a reorg some would be of another block.
+        // Balances are read by height, so a reorg in between would mix two blocks.
         if self.block_hash(height).await?.as_ref() != Some(&block.hash.0) {
             return Err(self.chain_changed());
         }
         Ok(Some(flows))
     }
 
-    /// Reads the balances before and after a block. Leaves out a token whose contract doesn't tell both.
+    /// Reads the balances before and after a block. Omits a token unless its contract returns both.
     async fn balances_around(
         &self,
         height: u64,
@@ -194,7 +202,7 @@ impl EthereumNode {
         Ok(flows)
     }
 
-    /// Adds up the payments, fees and logged tokens of all transactions of a block that concern an address.
+    /// Sums the value transfers, fees and logged token transfers in a block that affect `caller`.
     async fn explained(
         &self,
         block: &Block,
@@ -225,6 +233,7 @@ impl EthereumNode {
         Ok(flows)
     }
 
+    /// Fetches the full receipt of one of our transactions. Fails if it is no longer in `block`.
     async fn own_receipt(&self, id: &Txid, block: &Block) -> Result<Receipt, NodeError> {
         let receipt: Option<Receipt> =
             self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?;

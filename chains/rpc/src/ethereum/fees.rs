@@ -1,5 +1,7 @@
-//! Determines the current fees: those of EIP-1559, and what Optimism charges besides gas. The
-//! transfer's max fee is applied later.
+//! Estimates the fees for planning an EVM transaction: EIP-1559 gas prices, plus Optimism's L1 data
+//! fee and operator fee.
+//!
+//! The transfer's max fee is not applied here, but later, during planning.
 
 use super::{
     EthereumNode,
@@ -22,19 +24,22 @@ sol! {
     }
 }
 
-/// Optimism's contract `GasPriceOracle`.
+/// The address of Optimism's `GasPriceOracle` predeploy.
 const ORACLE: &str = "0x420000000000000000000000000000000000000F";
-/// The maximum size of an unsigned payment (EIP-1559): 21 for the destination, 9 or 17 for each of
-/// six numbers, 70 for the call that moves a token, and 4 for the rest. A payment of an NFT or another
-/// item has up to 130 more. They aren't counted, because plans reserve twice the price of these bytes.
+/// The maximum size of an unsigned EIP-1559 transfer: 21 bytes for the destination, 9 or 17 for
+/// each of six integers, 70 for the token calldata, and 4 for the rest.
+///
+/// An ERC-721 or ERC-1155 transfer takes up to 130 more. Those aren't counted, because planning
+/// reserves twice the cost of this size.
 const UNSIGNED_BYTES: u64 = 173;
 
 impl EthereumNode {
-    /// The current fees for a confirmation in one of the next blocks.
+    /// Returns the current fee parameters for inclusion in one of the next blocks.
     pub async fn fee_suggestion(&self) -> Result<EthereumTxParams, NodeError> {
         #[derive(Deserialize)]
         struct History {
-            /// The base fees of the requested block and of the next one. Right after a block, anvil has only the last.
+            /// The base fees of the requested block and the next. Right after a block, anvil
+            /// returns only the latter.
             #[serde(rename = "baseFeePerGas")]
             base_fees: Vec<Quantity>,
         }
@@ -53,14 +58,14 @@ impl EthereumNode {
     }
 }
 
-/// The operator's fee for a transaction, which its receipt lacks. Uses the current price, because
-/// few nodes know earlier states and the price rarely changes.
+/// Returns Optimism's operator fee for this much gas, which receipts omit. Uses the current price,
+/// because few nodes keep historical state and the price rarely changes.
 pub(super) async fn operator_fee(node: &EthereumNode, gas: u64) -> Result<u128, NodeError> {
     ask_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }).await
 }
 
-/// Calls a function of [`ORACLE`], which only networks like Optimism have. Returns 0 on all others: gas is
-/// everything that a transaction pays there, and the transaction limits it.
+/// Calls a fee getter of [`ORACLE`], which exists only on networks like Optimism. Returns 0
+/// elsewhere, where gas is the only cost and the transaction itself caps it.
 async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128, NodeError> {
     const METHOD: &str = "eth_call";
     if node.chain.network.caps_costs() {
@@ -72,7 +77,7 @@ async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128,
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }
 
-/// The gas of a payment to an account without code, estimated for a payment of 0.
+/// Estimates the gas of a transfer to an account without code, by simulating a zero-value one.
 async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
     const NOBODY: &str = "0x0000000000000000000000000000000000000000";
     match node.try_call(&json!({ "from": NOBODY, "to": NOBODY, "value": "0x0" })).await? {

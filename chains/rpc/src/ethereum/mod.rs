@@ -1,7 +1,9 @@
-//! Client of an Ethereum node's JSON-RPC (EIP-1474). Doesn't need the node's accounts.
+//! The [`ChainNode`] client for EVM networks, over JSON-RPC (EIP-1474). It doesn't use the node's
+//! accounts.
 //!
-//! Recognizes native coins that a transaction pays directly, and tokens that contracts log. Recognizes
-//! native coins that a contract pays only in the block of a call of ours.
+//! Deposit scanning detects top-level transfers of the native asset, and token transfers that
+//! contracts log. It detects internal transactions (the native asset sent by a contract) only when
+//! the receiving address made a contract call in the same block.
 
 mod block;
 mod call;
@@ -36,6 +38,7 @@ use strongroom_domain::{
 const BY_NUMBER: &str = "eth_getBlockByNumber";
 const RECEIPT: &str = "eth_getTransactionReceipt";
 
+/// A JSON-RPC client for a node of Ethereum or another EVM network.
 pub struct EthereumNode {
     rpc: Transport,
     chain: Chain,
@@ -44,7 +47,7 @@ pub struct EthereumNode {
 }
 
 impl EthereumNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, chain: Chain) -> Result<Self, NodeError> {
         let chain_id_check = ChainIdCheck {
             method: "eth_chainId",
@@ -56,26 +59,28 @@ impl EthereumNode {
         Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 
-    /// The last block of the best chain. It isn't final yet.
+    /// Returns the `latest` block, which is not yet finalized.
     pub async fn tip(&self) -> Result<BlockRef, NodeError> {
         let missing = || self.rpc.malformed(BY_NUMBER, "there is no latest block");
         self.header(json!("latest")).await?.ok_or_else(missing)
     }
 
-    /// The hash of the block at this height of the best chain. `None` above the tip.
+    /// Returns the hash of the best chain's block at `height`, or `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
         Ok(self.header(json!(U64::from(height))).await?.map(|tip| tip.hash))
     }
 
-    /// The account's balance in wei, after the block at this height.
+    /// Returns the account's balance in wei as of the block at `height`.
     pub async fn balance(&self, account: &Address, height: u64) -> Result<u128, NodeError> {
         let Quantity(wei) =
             self.rpc.request("eth_getBalance", json!([account, U64::from(height)])).await?;
         Ok(wei)
     }
 
-    /// See [`ChainNode::status`]. Needs no height to search from, because Ethereum nodes index
-    /// transactions. Nodes that prune their index forget old ones (geth after 2 350 000 blocks).
+    /// Returns a transaction's status. See [`ChainNode::status`].
+    ///
+    /// No starting height is needed, because EVM nodes index transactions. Nodes that prune the
+    /// index report old ones as unknown (geth after 2,350,000 blocks).
     pub async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         #[derive(Deserialize)]
         struct Response {
@@ -90,8 +95,8 @@ impl EthereumNode {
         let Some(Response { block, call }) = transaction else {
             return Ok(TransactionStatus::Unknown);
         };
-        // The chain can change between these calls. If the responses don't match, the transaction
-        // doesn't count as confirmed.
+        // A reorg can happen between these calls. If the responses are inconsistent, the
+        // transaction doesn't count as confirmed.
         let receipt: Option<Receipt> = match block {
             Some(_) => self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?,
             None => None,
@@ -110,7 +115,7 @@ impl EthereumNode {
         Ok(TransactionStatus::in_block(at, tip, succeeded, Some(cost)))
     }
 
-    /// See [`ChainNode::submit`].
+    /// Broadcasts a signed transaction. See [`ChainNode::submit`].
     pub async fn submit(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "eth_sendRawTransaction";
         let raw = format!("0x{}", signed.raw);
@@ -118,7 +123,7 @@ impl EthereumNode {
             Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, rejection::verdict)?,
         };
-        // A confirmed transaction has used its own account nonce.
+        // "Nonce too low" is also the error for resubmitting a confirmed transaction.
         let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
             && self.transaction_status(&signed.id).await? != TransactionStatus::Unknown;
         Ok(if is_confirmed { BroadcastOutcome::AlreadyKnown } else { submission })
@@ -134,8 +139,8 @@ impl EthereumNode {
         Ok(header.map(|header| BlockRef { height: header.number.0, hash: header.hash.0 }))
     }
 
-    /// Returns only the payments to our addresses. `None` if the node doesn't know the result of a transaction,
-    /// because it is behind or the chain has changed.
+    /// Fetches the block at `height` and extracts its payments to our addresses. Returns `None` if
+    /// the block or one of its receipts is missing, because the node is behind or a reorg occurred.
     async fn payments_to_us(
         &self,
         height: u64,
@@ -144,7 +149,7 @@ impl EthereumNode {
     ) -> Result<Option<port::ScannedBlock>, NodeError> {
         let Some(block) = self.full_block(height).await? else { return Ok(None) };
         let network = self.chain.network;
-        // Any transaction can contain a payment of a token.
+        // Any transaction can emit a token transfer, so all receipts are needed.
         let has_tokens = tokens.on(network).next().is_some() && !block.transactions.is_empty();
         let mut outcomes = if has_tokens { self.outcomes(height).await? } else { BTreeMap::new() };
         let mut payments = PaymentCollector::new(network, tokens, is_ours);
@@ -153,7 +158,7 @@ impl EthereumNode {
             let wei = transaction.value().map_err(malformed)?;
             let to = transaction.to.as_ref().map(|to| address(network, to)).transpose();
             let payee = to.map_err(malformed)?.filter(|to| wei > 0 && (payments.is_ours)(to));
-            // Nobody has 2^128 wei, so a transaction that wants to move more has failed.
+            // No account holds 2^128 wei, so a transaction whose value saturated must have failed.
             if wei == u128::MAX || (!has_tokens && payee.is_none()) {
                 continue;
             }
@@ -173,20 +178,21 @@ impl EthereumNode {
         Ok(Some(payments.into_block(BlockRef { height, hash: block.hash.0 }, previous)))
     }
 
-    /// The block at this height of the best chain, with its transactions.
+    /// Fetches the best chain's block at `height`, with full transactions.
     async fn full_block(&self, height: u64) -> Result<Option<Block>, NodeError> {
         let block: Option<Block> =
             self.rpc.request(BY_NUMBER, json!([U64::from(height), true])).await?;
         if let Some(Block { number: Quantity(number), .. }) = block
             && number != height
         {
-            let reason = format!("asked for the block at height {height}, but it has {number}");
+            let reason = format!("requested block {height}, but received block {number}");
             return Err(self.rpc.malformed(BY_NUMBER, &reason));
         }
         Ok(block)
     }
 
-    /// Takes a transaction's result out of `outcomes`, or asks for it. `None` if the node has none in this block.
+    /// Takes a transaction's receipt from the prefetched `outcomes`, or else fetches it. Returns
+    /// `None` if the node has no receipt for it in `block`.
     async fn outcome(
         &self,
         id: &Txid,
@@ -200,18 +206,18 @@ impl EthereumNode {
         Ok(outcome.filter(|outcome| outcome.is_of(id, &block.hash.0)))
     }
 
-    /// The wei that a transaction of ours cost beside its value.
+    /// Returns the total fee of one of our transactions, in wei.
     async fn cost(&self, receipt: &Receipt) -> Result<Amount, NodeError> {
-        let too_high = || format!("{}: a fee above 128 bits", receipt.outcome.id());
+        let too_high = || format!("{}: the fee exceeds 128 bits", receipt.outcome.id());
         let fee = receipt.fee().ok_or_else(|| self.rpc.malformed(RECEIPT, &too_high()))?;
         Ok(Amount::new(fee.saturating_add(fees::operator_fee(self, receipt.gas_used.0).await?)))
     }
 
-    /// The results of a block's transactions, by their ids. A search for what contracts logged would be shorter, but
-    /// nobody could tell whether it is complete.
+    /// Prefetches a block's receipts, by txid. `eth_getLogs` would return less data, but its
+    /// completeness can't be checked.
     ///
-    /// Some nodes lack this call, refuse long responses or never end them, or forget the last transaction. The caller
-    /// asks for each transaction that is missing here.
+    /// This is best effort: some nodes lack the method, reject or never finish long responses, or
+    /// omit the last transaction. The caller fetches missing receipts individually.
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<Txid, Outcome>, NodeError> {
         let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
@@ -223,6 +229,8 @@ impl EthereumNode {
         Ok(outcomes.map(|outcome| (outcome.id().clone(), outcome)).collect())
     }
 
+    /// Reads all balances in `scope` as of its height. Fails if a reorg replaces that block
+    /// meanwhile.
     async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, items, height } = scope;
         let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
@@ -245,7 +253,7 @@ impl EthereumNode {
                 holdings.add(address, *item, balance);
             }
         }
-        // Balances are read by height, so after a reorg some would be of another block.
+        // Balances are read by height, so a reorg in between would mix two blocks.
         if self.block_hash(height).await?.ok_or_else(chain_changed)? != holdings.at.hash {
             return Err(chain_changed());
         }

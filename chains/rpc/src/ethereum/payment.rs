@@ -1,4 +1,5 @@
-//! Simulates payments. A contract that is paid runs its code, and may reject the payment.
+//! Simulates EVM transfers and contract calls before they are signed, to estimate their gas and
+//! detect failures. Even a plain transfer can fail, because a receiving contract may revert.
 
 use super::{
     EthereumNode,
@@ -17,7 +18,8 @@ use strongroom_domain::{Address, Intent, Tokens};
 const REVERTED: i64 = 3;
 
 impl EthereumNode {
-    /// Simulates a payment. It fails if the sender can't afford it.
+    /// Simulates a transfer of the native asset or a token. Returns [`Estimate::Fails`] if it would
+    /// revert or the sender can't afford it.
     pub(super) async fn try_payment(
         &self,
         from: &Address,
@@ -45,6 +47,7 @@ impl EthereumNode {
         Ok(tried)
     }
 
+    /// Simulates the contract call that `intent` describes.
     pub(super) async fn try_function(
         &self,
         caller: &Address,
@@ -63,13 +66,14 @@ impl EthereumNode {
         .await
     }
 
-    /// Some token contracts return `false` instead of reverting. Others return nothing on success.
+    /// Detects token contracts that return `false` instead of reverting. Empty return data counts
+    /// as success, because some tokens return nothing.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
         let response: String = self.rpc.request("eth_call", json!([call, "latest"])).await?;
         Ok(response != "0x" && quantity::parse_returned(&response) == Some(0))
     }
 
-    /// Simulates a transaction.
+    /// Calls `eth_estimateGas`, and maps execution errors to [`Estimate::Fails`].
     pub(super) async fn try_call(&self, transaction: &Value) -> Result<Estimate, NodeError> {
         match self.rpc.request("eth_estimateGas", json!([transaction, "latest"])).await {
             Ok(Quantity(gas)) => Ok(Estimate::Succeeds { gas }),
@@ -81,8 +85,8 @@ impl EthereumNode {
     }
 }
 
-/// Whether an error is about the call itself. Recognizes the texts of geth, nethermind, besu and anvil, because not all
-/// of them use the code.
+/// Returns whether an error comes from executing the call rather than from the node. Matches the
+/// messages of geth, Nethermind, Besu and anvil, because not all of them use [`REVERTED`].
 pub(super) fn is_call_error(code: i64, message: &str) -> bool {
     let message = message.to_lowercase();
     let words = [

@@ -5,7 +5,7 @@
 
 use serde::Deserialize;
 
-/// A QUANTITY: `0x` and hexadecimal digits.
+/// An EIP-1474 quantity: `0x` followed by hex digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Quantity<Number = u128>(pub(super) Number);
 
@@ -18,6 +18,7 @@ impl<'de, Number: TryFrom<u128>> Deserialize<'de> for Quantity<Number> {
     }
 }
 
+/// Parses a quantity. Returns `None` if it is malformed or exceeds 128 bits.
 pub(super) fn parse(text: &str) -> Option<u128> {
     let digits = text.strip_prefix("0x")?;
     // `from_str_radix` would accept a sign.
@@ -27,7 +28,8 @@ pub(super) fn parse(text: &str) -> Option<u128> {
     u128::from_str_radix(digits, 16).ok()
 }
 
-/// Reads a number that a contract returned. 0 if there is no contract.
+/// Parses the integer returned by `eth_call`. Empty return data, as from an address without code,
+/// counts as 0.
 pub(super) fn parse_returned(text: &str) -> Option<u128> {
     if text == "0x" { Some(0) } else { parse(text) }
 }

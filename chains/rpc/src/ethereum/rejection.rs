@@ -1,17 +1,18 @@
-//! Interprets a node's refusal of a transaction. Unknown errors stay errors, and the caller tries
-//! again.
+//! Classifies the errors that EVM nodes return from `eth_sendRawTransaction`.
+//!
+//! An unrecognized error remains an error, and the caller retries.
 
 use crate::{RejectionReason, verdict::Verdict};
 
-/// "Server error" (EIP-1474). geth and most others use it for every refusal of a transaction.
+/// "Server error" (EIP-1474). geth and most other clients use it for every rejected transaction.
 const SERVER_ERROR: i64 = -32000;
 /// "Transaction rejected" (EIP-1474). reth and anvil use it.
 const TRANSACTION_REJECTED: i64 = -32003;
-/// JSON-RPC 2.0: the bytes are not a transaction.
+/// "Invalid params" (JSON-RPC 2.0): the bytes are not a transaction.
 const INVALID_PARAMS: i64 = -32602;
 
-/// Depends on the texts of geth, reth, nethermind, besu and anvil, because the codes are too
-/// general.
+/// Classifies a broadcast error, or returns `None` if it is unrecognized. Matches the messages of
+/// geth, reth, Nethermind, Besu and anvil, because the codes are too coarse.
 pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if code == INVALID_PARAMS {
         return Some(Verdict::No(RejectionReason::Invalid));
@@ -31,8 +32,8 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "feetoolow",
         "gas price too low",
         "gas price below",
-        // Concerns payments only on rollups, where gas also pays for publishing the transaction and
-        // its price has risen.
+        // Our transfers hit this only on rollups, where gas also covers the L1 data cost, after
+        // that cost has risen.
         "intrinsic gas",
     ]) {
         return Some(Verdict::No(RejectionReason::FeeTooLow));
@@ -40,7 +41,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if says(&["insufficient funds", "insufficientfunds", "upfront cost exceeds"]) {
         return Some(Verdict::No(RejectionReason::InsufficientFunds));
     }
-    // geth also uses -32000 for internal errors, so only texts about the transaction count.
+    // geth also uses -32000 for internal errors, so match only messages about the transaction.
     let about_the_bytes = says(&[
         "invalid sender",
         "invalid chain",

@@ -1,5 +1,8 @@
-//! Reads from the contracts of tokens which payments they logged (ERC-20, ERC-721, ERC-1155), and balances.
-//! Only contracts that the policy names are believed.
+//! Decodes ERC-20, ERC-721 and ERC-1155 transfer events, and reads token balances.
+//!
+//! The EVM client uses this to find token deposits, to verify that our own transfers moved their
+//! tokens, and for reconciliation. Only contracts that the policy lists are trusted. An *item* is
+//! one token ID of an ERC-721 or ERC-1155 collection.
 
 use super::{EthereumNode, payment};
 use crate::{
@@ -25,11 +28,11 @@ const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
 const SINGLE: B256 = IERC1155::TransferSingle::SIGNATURE_HASH;
 const BATCH: B256 = IERC1155::TransferBatch::SIGNATURE_HASH;
 
-/// The most units of an item that are credited at once. Anybody can make any number in some collections. If all clients
-/// together had 2^128 of an item, there could be no proof of reserves.
+/// The largest amount of an ERC-1155 item that one deposit can credit. Some collections allow
+/// unlimited minting, and a client total of 2^128 would make a proof of reserves impossible.
 const MAX_UNITS: Amount = Amount::new(1 << 96);
 
-/// An event that a contract logged.
+/// An event log from a transaction receipt.
 #[derive(Deserialize)]
 pub(super) struct Log {
     pub(super) address: Address,
@@ -37,7 +40,7 @@ pub(super) struct Log {
     data: String,
 }
 
-/// Tokens that moved, as a contract logged it.
+/// A token transfer, as logged by its contract.
 pub(super) struct Movement {
     pub(super) moved: MovedToken,
     pub(super) from: Address,
@@ -45,14 +48,15 @@ pub(super) struct Movement {
     pub(super) amount: Amount,
 }
 
-/// Reads an amount. One above 2^128 counts as 0, because no token of the policy has so much.
+/// Converts a logged amount. One that exceeds 128 bits counts as 0, because no listed token has
+/// such a supply.
 fn amount(value: U256) -> Amount {
     Amount::new(value.try_into().unwrap_or(0))
 }
 
 impl Log {
-    /// The tokens that moved. Empty for other events, and for those that no standard allows: a contract that logs
-    /// nonsense must not hold up payments of other tokens.
+    /// Returns the transfers in this log. Empty for other events and for malformed ones, because
+    /// one misbehaving contract must not block deposits of other tokens.
     pub(super) fn movements(&self, network: Network) -> Vec<Movement> {
         self.read(network).unwrap_or_default()
     }
@@ -111,8 +115,8 @@ pub(super) struct TokenCall {
 }
 
 impl TokenCall {
-    /// Whether the tokens moved that the transaction asked its contract to move. True for payments of coins, which
-    /// either move or revert.
+    /// Returns whether the logs show the token transfer that the calldata requested. Always `true`
+    /// for other transactions, such as native transfers, which either succeed or revert.
     pub(super) fn has_moved(&self, network: Network, logs: &[Log]) -> Result<bool, String> {
         let data = hex::decode(self.input.trim_start_matches("0x"));
         let data = data.map_err(|_| "its call data is not hexadecimal")?;
@@ -129,14 +133,15 @@ impl TokenCall {
     }
 }
 
-/// Nodes write addresses in lower case.
+/// Compares addresses ignoring case, because nodes return them in lowercase.
 fn is_same(address: &Address, other: &Address) -> bool {
     address.as_str().eq_ignore_ascii_case(other.as_str())
 }
 
-/// Needs everything that a transaction has logged. The place of a token is its log's number among those of such
-/// events. Its number in the block would be another one after a reorg, and the same deposit could be
-/// credited again.
+/// Adds a transaction's token transfers to our addresses. `logs` must be all of its logs.
+///
+/// A deposit is identified by its log's index among the transaction's transfer events. The
+/// block-wide log index would change in a reorg, and the same deposit could then be credited twice.
 pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid, logs: &[Log]) {
     let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));
     let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
@@ -146,7 +151,7 @@ pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid
         let is_batch = movements.len() > 1;
         for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
             let is_flood = matches!(moved, MovedToken::Erc1155(_)) && amount > MAX_UNITS;
-            // Anybody can make a contract log a transfer of nothing.
+            // An attacker can make a contract log zero-value transfers.
             if amount.is_zero() || is_flood || !(payments.is_ours)(&to) {
                 continue;
             }
@@ -181,7 +186,8 @@ pub(super) async fn why_unsupported(
         let response: Result<String, NodeError> =
             node.rpc.request("eth_call", json!([call, "latest"])).await;
         match response {
-            // A contract that takes any call returns nothing, as WETH does. OETH returns two numbers.
+            // A contract with a fallback function, such as WETH, returns nothing. OETH returns two
+            // words.
             Ok(response) if response.len() >= "0x".len() + 64 => {
                 return Ok(Some(HAS_SHARES));
             }
@@ -194,7 +200,8 @@ pub(super) async fn why_unsupported(
     Ok(None)
 }
 
-/// An account's balance of a token, or of an item. `None` if the contract fails or responds with nonsense.
+/// Returns an account's balance of a token or item as of `height`. `None` if the contract reverts
+/// or returns malformed data.
 pub(super) async fn balance(
     node: &EthereumNode,
     token: &Token,
@@ -207,7 +214,7 @@ pub(super) async fn balance(
     let owner =
         owner.map_err(|error| node.rpc.malformed("eth_call", &format!("{account}: {error}")))?;
     let data = match moved {
-        // No wallet can pay such a token, so it counts as 0.
+        // Wallets can't send such a token, so it counts as 0.
         None => return Ok(Some(Amount::ZERO)),
         Some(MovedToken::Erc20) => IERC20::balanceOfCall { owner }.abi_encode(),
         Some(MovedToken::Erc721(NftId(id))) => {
@@ -221,7 +228,8 @@ pub(super) async fn balance(
     let response: String =
         match node.rpc.request("eth_call", json!([call, U64::from(height)])).await {
             Err(NodeError::Rejected { .. }) => {
-                // It is the contract's response only if the node still knows the state at that height.
+                // The error is a revert only if the node still has the state at this height.
+                // Otherwise this call fails too.
                 node.balance(account, height).await?;
                 String::new()
             }
@@ -229,7 +237,7 @@ pub(super) async fn balance(
         };
     let digits = response.trim_start_matches("0x");
     Ok(match moved {
-        // Contracts also fail if nobody has the item.
+        // `ownerOf` also reverts if the item has no owner.
         Some(MovedToken::Erc721(_)) => Some(u128::from(decode_owner(digits) == Some(owner))),
         Some(MovedToken::Erc20 | MovedToken::Erc1155(_)) | None => units(digits),
     }

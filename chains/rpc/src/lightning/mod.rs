@@ -1,4 +1,9 @@
-//! Client of the gate beside our own Lightning node. The gate's events count as blocks, and its orders as transactions.
+//! The [`ChainNode`] client for Lightning.
+//!
+//! It talks to the *gate* (`strongroom-lightning-gate`), the service in front of our own Lightning
+//! node, which executes signed instructions (*orders* in its API). The gate numbers every event
+//! that changes the node's funds: a payment received or an instruction completed. This client
+//! presents each event as a block, and each instruction as a transaction.
 
 use crate::{
     BroadcastOutcome, BroadcastRejection, ChainNode, Endpoint, NodeError, RejectionReason,
@@ -23,13 +28,14 @@ use strongroom_domain::{
     Address, Amount, BlockHash, Network, PaymentRequest, Tokens, Txid, deposit::BlockRef,
 };
 
+/// An HTTP client for the Lightning gate.
 pub struct LightningNode {
     rpc: Transport,
     network: Network,
 }
 
 impl LightningNode {
-    /// Doesn't connect yet, so that the server can start while the gate is down.
+    /// Creates the client without connecting, so that the server can start while the gate is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         let chain_id_check = ChainIdCheck {
             method: "status",
@@ -41,6 +47,7 @@ impl LightningNode {
         Ok(Self { rpc, network })
     }
 
+    /// Fetches the gate's status, and verifies that it is still on the configured network.
     async fn status(&self) -> Result<GateStatus, NodeError> {
         let status: GateStatus = self.get("status").await?;
         self.rpc.expect_chain(self.network.reference(), &status.chain)?;
@@ -65,7 +72,7 @@ impl LightningNode {
             .map_err(|error| self.rpc.malformed(path, &error.to_string()))
     }
 
-    /// The event with this number. `None` if there is none yet.
+    /// Fetches the event with this number. Returns `None` if it hasn't occurred yet.
     async fn event(&self, number: u64) -> Result<Option<GateEvent>, NodeError> {
         if number > self.status().await?.last.height {
             return Ok(None);
@@ -73,9 +80,10 @@ impl LightningNode {
         self.get(&format!("events/{number}")).await.map(Some)
     }
 
+    /// Maps an instruction's progress to a transaction status.
     async fn progress(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         Ok(match self.get(&format!("orders/{id}")).await? {
-            // A failed order has had no effect, and can be submitted again.
+            // A failed instruction has had no effect, and can be resubmitted.
             InstructionProgress::Unknown | InstructionProgress::Failed { .. } => {
                 TransactionStatus::Unknown
             }
@@ -86,6 +94,7 @@ impl LightningNode {
         })
     }
 
+    /// Has the gate create an invoice, and verifies that it is valid and for `amount`.
     async fn invoice(&self, to: &Address, amount: Amount) -> Result<PaymentRequest, NodeError> {
         const METHOD: &str = "invoices";
         let body = json!(InvoiceRequest { to: to.clone(), amount }).to_string().into_bytes();
@@ -128,7 +137,7 @@ impl ChainNode for LightningNode {
             if let Some(GateDeposit { to, amount, place }) = event.arrival
                 && (payments.is_ours)(&to)
             {
-                // An invoice doesn't tell who has paid it.
+                // A Lightning payment doesn't identify its payer.
                 payments.add(
                     Payment { asset: self.network.native_asset(), to, amount },
                     place,

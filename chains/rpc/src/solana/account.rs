@@ -1,6 +1,9 @@
-//! Reads accounts. An address has its coins in the account of that address, and each token in another one, its token
-//! account. A token itself is an account too, the mint. Newer mints can have extensions, such as interest or a fee for
-//! each transfer. Some of them are a reason not to hold a token, or not to pay with it now.
+//! Reads Solana accounts, for reconciliation and for checks before a payment is planned.
+//!
+//! An address holds SOL in its own account, and each token in a separate associated token account.
+//! A token is defined by its mint account. Token-2022 mints can have extensions, such as interest
+//! or a transfer fee, some of which prevent us from holding the token or from sending it at
+//! present.
 
 use super::{At, SolanaNode};
 use crate::{
@@ -18,24 +21,25 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 
-/// The most accounts that nodes return together.
+/// The maximum number of accounts in one `getMultipleAccounts` call.
 const MAX_ACCOUNTS: usize = 100;
 
-/// Extensions of Token-2022 (`ExtensionType`) that can be a reason not to pay a token, depending on what they say. All
-/// others are harmless, such as a name or a permanent delegate.
+// The Token-2022 extensions (`ExtensionType`) that can rule out a token, depending on their
+// settings. All others, such as metadata or a permanent delegate, are accepted.
 const TRANSFER_FEE: u16 = 1;
 const NON_TRANSFERABLE: u16 = 9;
 const INTEREST: u16 = 10;
 const TRANSFER_HOOK: u16 = 14;
 const SCALED_AMOUNT: u16 = 25;
 
-/// 1 as a number with 64 bits and a floating point (IEEE 754).
+/// 1.0 as a little-endian IEEE 754 double.
 const FACTOR_ONE: [u8; 8] = [0, 0, 0, 0, 0, 0, 0xf0, 0x3f];
 
-/// All of Solana's networks have epochs of this length.
+/// The epoch length on all Solana networks.
 const SLOTS_IN_EPOCH: u64 = 432_000;
 
-/// More than the 150 blocks for which a transaction is valid, because some slots have no block.
+/// An upper estimate of a transaction's lifetime in slots. It exceeds the 150 blocks of validity,
+/// because some slots have no block.
 const VALID_FOR_SLOTS: u64 = 1_000;
 
 fn is_zero(data: &[u8], range: Range<usize>) -> bool {
@@ -46,7 +50,7 @@ fn is_zero(data: &[u8], range: Range<usize>) -> bool {
 struct Response {
     lamports: u64,
     owner: Address,
-    /// In base64, and the name of this encoding.
+    /// The base64 data, and the name of its encoding.
     data: (String, String),
 }
 
@@ -57,20 +61,20 @@ struct Account {
 }
 
 impl Account {
-    /// The balance of a token account: 8 bytes after the mint and the owner.
+    /// Returns a token account's balance: the 8 bytes after the mint and the owner.
     fn tokens(&self) -> Option<Amount> {
         let amount = self.data.get(64..72)?.try_into().ok()?;
         Some(Amount::new(u64::from_le_bytes(amount).into()))
     }
 
-    /// Whether the token's issuer has frozen this token account. Its state comes after the balance and an optional
-    /// delegate (`AccountState::Frozen` of spl-token).
+    /// Returns whether the issuer has frozen this token account (`AccountState::Frozen` in
+    /// spl-token). The state follows the balance and the optional delegate.
     fn is_frozen(&self) -> bool {
         self.data.get(108) == Some(&2)
     }
 
-    /// The types and the data of a mint's extensions. They follow the 165 bytes that a token account has without them,
-    /// and a byte for the kind of account. Each has a type, a length, and so many bytes.
+    /// Returns the type and data of each extension of a mint. Extensions are TLV entries that
+    /// follow the 165 bytes of a base token account and one byte for the account type.
     fn extensions(&self) -> Vec<(u16, &[u8])> {
         let mut rest = self.data.get(166..).unwrap_or_default();
         let mut extensions = Vec::new();
@@ -84,17 +88,17 @@ impl Account {
         extensions
     }
 
-    /// Why we can't hold a token with this mint. An extension that does nothing now is no reason, because issuers add
-    /// those that they may need one day, and can't add them later.
+    /// Returns why wallets can't hold this mint's token, if so. Inactive extensions are accepted:
+    /// issuers can't add extensions later, so they include any that they might need.
     fn unsupported(&self) -> Option<&'static str> {
         self.extensions().into_iter().find_map(|(kind, data)| match kind {
             NON_TRANSFERABLE => Some("it can't be transferred"),
-            // The rates before and after the last change.
+            // The interest rates before and after the last update.
             INTEREST if !is_zero(data, 40..42) || !is_zero(data, 50..52) => {
                 Some("its amounts bear interest")
             }
             TRANSFER_HOOK if !is_zero(data, 32..64) => Some("its transfers call another program"),
-            // The factors before and after the next change.
+            // The current multiplier and the next one.
             SCALED_AMOUNT
                 if [32..40, 48..56].map(|at| data.get(at)) != [Some(&FACTOR_ONE[..]); 2] =>
             {
@@ -104,8 +108,9 @@ impl Account {
         })
     }
 
-    /// Whether the payee gets less than is paid, while a transaction is valid that is planned at this slot. A mint has
-    /// its last two fees. Each has the epoch in which it begins, the most that it takes, and its rate.
+    /// Returns whether a transfer fee could apply during the lifetime of a transaction planned at
+    /// `slot`. A mint stores its older and newer fee, each as a starting epoch, a maximum and a
+    /// rate.
     fn charges(&self, slot: u64) -> bool {
         let epoch = |slot: u64| slot.checked_div(SLOTS_IN_EPOCH).unwrap_or_default();
         self.extensions().into_iter().filter(|(kind, _)| *kind == TRANSFER_FEE).any(|(_, data)| {
@@ -120,7 +125,7 @@ impl Account {
 }
 
 impl SolanaNode {
-    /// The accounts at these addresses, and the slot after which they are so.
+    /// Fetches the finalized accounts at these addresses, and the slot as of which they were read.
     async fn accounts(
         &self,
         addresses: &[Address],
@@ -129,7 +134,7 @@ impl SolanaNode {
         let request = json!([addresses, { "commitment": "finalized", "encoding": "base64" }]);
         let result: At<Vec<Option<Response>>> = self.rpc.request(METHOD, request).await?;
         if result.value.len() != addresses.len() {
-            return Err(self.rpc.malformed(METHOD, "another number of accounts"));
+            return Err(self.rpc.malformed(METHOD, "wrong number of accounts"));
         }
         let read = |Response { lamports, owner, data: (text, _) }| {
             let data = STANDARD.decode(text);
@@ -145,13 +150,15 @@ impl SolanaNode {
         Ok(accounts.into_iter().next().flatten())
     }
 
-    /// Whether an account belongs to a program, and not to whoever has its key.
+    /// Returns whether an account is owned by a program other than the System Program, and so isn't
+    /// controlled by its key.
     pub(super) async fn is_of_program(&self, address: &Address) -> Result<bool, NodeError> {
         let account = self.account(address).await?;
         Ok(account.is_some_and(|account| !is(&account.owner, &program::SYSTEM)))
     }
 
-    /// Finds payments from which the payee would get nothing, or not what was approved.
+    /// Checks a payment for conditions under which the payee would receive nothing, or less than
+    /// was approved.
     pub(super) async fn try_payment(
         &self,
         from: &Address,
@@ -162,8 +169,8 @@ impl SolanaNode {
         let is_token =
             |owner: &Address| is(owner, &program::TOKEN) || is(owner, &program::TOKEN_2022);
         if payee.is_some_and(|payee| is_token(&payee.owner)) {
-            let reason = "it is a token's account or mint, from which nobody could spend: expected the \
-                          address that owns the account";
+            let reason = "it is a token's account or mint, from which the funds could not be spent: \
+            expected the address that owns the account";
             return Ok(Estimate::Fails { reason: reason.to_owned() });
         }
         if let Some(token) = tokens.get(payment.asset) {
@@ -182,6 +189,7 @@ impl SolanaNode {
         Ok(Estimate::Succeeds { gas: 0 })
     }
 
+    /// Returns whether the payer's or the payee's token account is frozen.
     async fn is_frozen(
         &self,
         from: &Address,
@@ -203,8 +211,9 @@ impl SolanaNode {
         Ok(why_unsupported(self.account(mint).await?.as_ref()))
     }
 
-    /// Leaves out deposits of tokens that have an extension which we don't support. Reconciliation shows
-    /// them as a discrepancy. A fee is no reason, because the client gets what has arrived.
+    /// Drops deposits of tokens with an unsupported extension. Reconciliation later reports them as
+    /// a discrepancy. A transfer fee is acceptable here, because the client is credited with the
+    /// amount actually received.
     pub(super) async fn drop_unsupported(
         &self,
         payments: &mut PaymentCollector<'_>,
@@ -221,7 +230,7 @@ impl SolanaNode {
         Ok(())
     }
 
-    /// The present balances of these addresses. Nodes don't know earlier states.
+    /// Returns the current balances of these addresses. Nodes have no historical state.
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
@@ -249,7 +258,8 @@ impl SolanaNode {
         Ok(Some(OnChainBalances { held, ..OnChainBalances::at(BlockRef { height, hash }) }))
     }
 
-    /// The accounts in which an address has its coins and each token: owner, asset, and the account's address.
+    /// Returns `(owner, asset, account address)` for the accounts that hold an owner's SOL and each
+    /// token.
     fn places(&self, owner: &Address, tokens: &Tokens) -> Vec<(Address, Asset, Address)> {
         let native = (owner.clone(), self.network.native_asset(), owner.clone());
         let of_token = tokens.on(self.network).filter_map(|(asset, token)| {

@@ -1,8 +1,10 @@
-//! Blocks, and the payments to us in them. What a transaction has paid is the difference between an
-//! account's balances before and after it, whatever programs took part.
+//! Finds Solana deposits in finalized blocks.
 //!
-//! Blocks are counted by slots, the short times in which one validator may make a block. A slot without
-//! a block counts as an empty block with the hash of the one before it.
+//! A deposit is the increase in an account's balance across a transaction, regardless of which
+//! programs ran.
+//!
+//! Heights are slot numbers. A skipped slot is presented as an empty block with the hash of the
+//! preceding block.
 
 use super::{ANY_VERSION, SolanaNode};
 use crate::{
@@ -18,10 +20,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, deposit::BlockRef};
 
-/// The slot has no block, because the validator whose turn it was made none, or the node lacks it. Nodes use the
-/// second code for old slots.
+/// Error codes for a slot that was skipped by its leader, or is missing from the node. The second
+/// is used for old slots.
 const SKIPPED: [i64; 2] = [-32_007, -32_009];
-/// The cluster hasn't finalized the slot, or the node doesn't know yet.
+/// Error codes for a slot that isn't finalized yet, as far as the node knows.
 const NOT_YET: [i64; 2] = [-32_004, -32_014];
 
 #[derive(Deserialize)]
@@ -29,7 +31,7 @@ const NOT_YET: [i64; 2] = [-32_004, -32_014];
 struct Response {
     blockhash: BlockHash,
     previous_blockhash: BlockHash,
-    /// The slot of the block before it.
+    /// The slot of the parent block.
     parent_slot: u64,
     #[serde(default)]
     transactions: Vec<Transaction>,
@@ -54,7 +56,8 @@ struct Account {
     signer: bool,
 }
 
-/// What a transaction did. Balances are in the order of its accounts, in lamports.
+/// A transaction's effects. The fee and balances are in lamports, and balances are in the order of
+/// the transaction's accounts.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Meta {
@@ -68,7 +71,7 @@ pub(super) struct Meta {
     post_token_balances: Vec<TokenBalance>,
 }
 
-/// What a token account has.
+/// The balance of a token account.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct TokenBalance {
@@ -86,7 +89,8 @@ struct TokenAmount {
 }
 
 impl Meta {
-    /// The lamports by which the balance of an account has grown.
+    /// Returns the increase in the balance of the account at this index, in lamports. 0 if it
+    /// decreased.
     pub(super) fn received(&self, account: usize) -> u64 {
         let balance = |balances: &[u64]| balances.get(account).copied().unwrap_or_default();
         balance(&self.post_balances).saturating_sub(balance(&self.pre_balances))
@@ -108,6 +112,7 @@ enum Slot {
 }
 
 impl SolanaNode {
+    /// Fetches a finalized slot. `details` is the `transactionDetails` level of `getBlock`.
     async fn slot(&self, slot: u64, details: &str) -> Result<Slot, NodeError> {
         let options = json!({
             "commitment": "finalized", "transactionDetails": details, "rewards": false,
@@ -124,8 +129,8 @@ impl SolanaNode {
         }
     }
 
-    /// The hash of the block at this slot, or of the last one before it. `None` if the cluster hasn't
-    /// finalized the slot.
+    /// Returns the hash of the block at this slot, or of the preceding block if it was skipped.
+    /// `None` if the slot isn't finalized.
     pub(super) async fn hash_at(&self, slot: u64) -> Result<Option<BlockHash>, NodeError> {
         match self.slot(slot, "none").await? {
             Slot::Block(block) => Ok(Some(block.blockhash)),
@@ -134,8 +139,10 @@ impl SolanaNode {
         }
     }
 
-    /// The hash of the last block before a slot without one. The next block proves that the node lacks none: a
-    /// node that was restarted from a snapshot does, and their deposits would never be credited.
+    /// Returns the hash of the last block before a skipped slot.
+    ///
+    /// The next block's parent slot proves that the slot really was skipped. A node restarted from
+    /// a snapshot reports missing blocks the same way, and their deposits would never be credited.
     async fn hash_before(&self, slot: u64) -> Result<BlockHash, NodeError> {
         let lacks = || self.rpc.unavailable(format!("it lacks the block at slot {slot}"));
         let request = json!([slot, 1, { "commitment": "finalized" }]);
@@ -146,7 +153,7 @@ impl SolanaNode {
         }
     }
 
-    /// The block at this slot, with the payments to our addresses.
+    /// Fetches the block at this slot and extracts its payments to our addresses.
     pub(super) async fn payments_to_us(
         &self,
         height: u64,
@@ -187,7 +194,8 @@ fn add_native_payments(payments: &mut PaymentCollector<'_>, transaction: &Transa
     }
 }
 
-/// Only the account counts that wallets derive from an address, because no others are spent.
+/// Adds a transaction's token deposits. Only associated token accounts count, because wallets never
+/// spend from any other.
 fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
     for after in &transaction.meta.post_token_balances {
         let amount = transaction.meta.received_of_token(after);
@@ -207,7 +215,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
     }
 }
 
-/// Whether a token account is the one that wallets derive from its owner's address.
+/// Returns whether a token account is its owner's associated token account.
 fn is_main_account(
     network: Network,
     transaction: &Transaction,
@@ -234,7 +242,7 @@ fn add(
 ) {
     let Some(signature) = transaction.transaction.signatures.first() else { return };
     let place = format!("{signature}#{index}");
-    // Only accounts that signed the transaction can have paid.
+    // Only the transaction's signers can have paid.
     let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
     let source_addresses = Some(signers.map(|account| account.pubkey.clone()).collect());
     payments.add(payment, place, source_addresses);
@@ -297,7 +305,7 @@ mod tests {
         let in_token = (usdc, 7, "5signature#2".to_owned());
         assert_eq!(actual(&main_account(), &tokens), (vec![in_native.clone(), in_token], 0));
         assert_eq!(actual(&main_account(), &Tokens::default()), (vec![in_native.clone()], 1));
-        // Another account of the same owner, which no payment of ours spends from.
+        // Another token account of the same owner, from which we never spend.
         assert_eq!(actual(PAYER, &tokens), (vec![in_native], 0));
     }
 }

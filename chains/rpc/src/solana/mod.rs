@@ -1,11 +1,12 @@
-//! Client of a Solana node's JSON-RPC. Believes only what the cluster has finalized, so nothing that it
-//! reports is undone.
+//! The [`ChainNode`] client for Solana, over JSON-RPC. It reports only finalized blocks and
+//! confirmations, so they are never reorged.
 //!
-//! Blocks are counted by their slots. A slot without a block counts as an empty block with the hash of the
-//! one before it.
+//! Heights are slot numbers. A skipped slot is presented as an empty block with the hash of the
+//! preceding block.
 //!
-//! Each payment of ours creates an account that belongs to its transfer, the *receipt*. An account can't be
-//! created twice, so a transfer can't be paid twice. (Receipts of the log are something else.)
+//! Each of our payments creates an account that is unique to its transfer, the *receipt* (unrelated
+//! to event log receipts). An account can't be created twice, so only one of a transfer's attempts
+//! can succeed.
 
 mod account;
 mod block;
@@ -33,31 +34,34 @@ use strongroom_domain::{
     wallet::ConflictKey,
 };
 
-/// The least that is offered for a compute unit, in millionths of a lamport. It is enough if the cluster
-/// isn't busy, and makes a payment of coins only 150 lamports dearer.
+/// The minimum priority fee, in micro-lamports per compute unit. It suffices when the cluster isn't
+/// congested, and adds only 150 lamports to a SOL transfer.
 const MIN_COMPUTE_UNIT_PRICE: u64 = 100_000;
 
-/// A transaction is valid for so many blocks after the one that it names. As many blockhashes are remembered besides the
-/// newest, so that none is forgotten while it is valid. Otherwise a valid transaction would count as expired if a node is
-/// behind and doesn't know the blockhash yet, and signers would sign another attempt for nothing. After a restart that
-/// can still happen. It is safe, because both attempts would create the same receipt.
+/// How many blocks a blockhash stays valid for, and how many are cached besides the newest, so that
+/// none is evicted while valid.
+///
+/// Without the cache, a valid transaction would count as expired whenever a lagging node doesn't
+/// know its blockhash yet, and signers would needlessly sign another attempt. That can still happen
+/// after a restart. It is safe, because both attempts create the same receipt.
 const VALID_FOR_BLOCKS: usize = 150;
 
-/// Allows nodes to return transactions of every version. Otherwise they would refuse whole blocks because of
-/// newer versions, although only the changes of balances are read here.
+/// A `maxSupportedTransactionVersion` that accepts every version. Otherwise nodes would reject the
+/// request for any block that contains a newer one, although only balance changes are read here.
 const ANY_VERSION: u8 = u8::MAX;
 
+/// A JSON-RPC client for a Solana node.
 pub struct SolanaNode {
     rpc: Transport,
     network: Network,
-    /// The blockhashes that were returned with fees, and the last block that can contain a transaction
-    /// with each.
+    /// The blockhashes handed out in transaction parameters, newest first, each with its last valid
+    /// block height.
     blockhashes: Mutex<VecDeque<(BlockHash, u64)>>,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
 }
 
-/// A response together with the slot that it is about.
+/// A response value, and the slot at which it was evaluated.
 #[derive(Deserialize)]
 struct At<T> {
     context: Context,
@@ -91,7 +95,7 @@ struct SignatureStatus {
     confirmation_status: Option<String>,
 }
 
-/// A transaction that names an account.
+/// An entry of `getSignaturesForAddress`: a transaction that references an account.
 #[derive(Deserialize)]
 struct Mention {
     signature: Txid,
@@ -101,15 +105,15 @@ struct Mention {
 /// A transaction in a block, and its effects.
 #[derive(Deserialize)]
 struct ExecutedTransaction {
-    /// The bytes in base64, and the name of this encoding.
+    /// The base64 transaction, and the name of its encoding.
     transaction: (String, String),
     meta: block::Meta,
 }
 
 impl SolanaNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        // A network's CAIP-2 id has only the first 32 characters of the hash.
+        // The CAIP-2 reference is the first 32 characters of the genesis hash.
         let chain_id_check = ChainIdCheck {
             method: "getGenesisHash",
             params: json!([]),
@@ -120,13 +124,13 @@ impl SolanaNode {
         Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
     }
 
-    /// The last slot that the cluster has finalized. It has a block.
+    /// Returns the latest finalized slot, which always has a block.
     async fn last_slot(&self) -> Result<u64, NodeError> {
         self.rpc.request("getSlot", json!([{ "commitment": "finalized" }])).await
     }
 
-    /// The blockhash and the prices for a transaction that is planned now. Remembers when the blockhash
-    /// expires, because a transaction can't enter a block after that.
+    /// Returns the blockhash and prices for a new transaction. Caches the blockhash's expiry, after
+    /// which the transaction can't be included.
     async fn current_tx_params(&self) -> Result<SolanaTxParams, NodeError> {
         let options = json!([{ "commitment": "confirmed" }]);
         let latest: At<LatestBlockhash> = self.rpc.request("getLatestBlockhash", options).await?;
@@ -136,10 +140,10 @@ impl SolanaNode {
         let mut unit_prices: Vec<u64> =
             recent_fees.iter().map(|fee| fee.prioritization_fee).collect();
         unit_prices.sort_unstable();
-        // In three quarters of the recent blocks, this price or less was enough.
+        // This price would have sufficed in three quarters of the recent blocks.
         let upper_quartile = unit_prices.get(unit_prices.len() * 3 / 4).copied();
         let unit_price = upper_quartile.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
-        // The deposit that the network requires for the receipt, an account with one byte.
+        // The rent-exempt minimum for the receipt, a one-byte account.
         let rent: u64 = self.rpc.request("getMinimumBalanceForRentExemption", json!([1])).await?;
         let mut blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
         if blockhashes.iter().all(|(earlier, _)| *earlier != blockhash) {
@@ -149,8 +153,8 @@ impl SolanaNode {
         Ok(SolanaTxParams { blockhash, unit_price, rent })
     }
 
-    /// See [`ChainNode::status`]. A failed transaction has changed nothing except for its fee, so it
-    /// counts as unknown, and another attempt follows.
+    /// See [`ChainNode::status`]. A failed transaction has no effect besides its fee, so it is
+    /// reported as unknown, and another attempt follows.
     async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
@@ -159,7 +163,7 @@ impl SolanaNode {
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
         };
-        // Another block can replace the transaction's block until that is finalized.
+        // Until it is finalized, the block can still be lost to a fork.
         if status.confirmation_status.as_deref() != Some("finalized") {
             return Ok(TransactionStatus::InMempool);
         }
@@ -175,7 +179,7 @@ impl SolanaNode {
         ))
     }
 
-    /// The bytes and the effects of a finalized transaction.
+    /// Fetches the raw bytes and the effects of a finalized transaction.
     async fn finalized_transaction(&self, id: &Txid) -> Result<(Vec<u8>, block::Meta), NodeError> {
         const METHOD: &str = "getTransaction";
         let options = json!({
@@ -190,7 +194,8 @@ impl SolanaNode {
         Ok((raw, meta))
     }
 
-    /// The cost of a finalized transaction of ours: its fee, and the deposits for the accounts that it opened.
+    /// Returns the cost of one of our finalized transactions: its fee, plus the rent for the
+    /// accounts that it created.
     async fn cost(&self, id: &Txid) -> Result<Amount, NodeError> {
         let (raw, meta) = self.finalized_transaction(id).await?;
         let opened_accounts = opened_account_indices(&raw)
@@ -200,13 +205,13 @@ impl SolanaNode {
         Ok(Amount::new(cost.into()))
     }
 
-    /// The transaction that created a transfer's receipt. The log may not know its id, because the id is a
-    /// signature, and signers can sign the same payment more than once.
+    /// Finds the transaction that created a transfer's receipt. The event log may not have its
+    /// txid, because the txid is a signature, and signers can sign the same message more than once.
     async fn receipt_creator(&self, account: &Address) -> Result<Option<Bytes>, NodeError> {
         let request = json!([account, { "commitment": "finalized" }]);
         let mentions: Vec<Mention> = self.rpc.request("getSignaturesForAddress", request).await?;
-        // The node returns the newest first. This begins with the oldest, because strangers can pay to the
-        // account after it was created.
+        // The node returns the newest first. Start with the oldest, because third parties can send
+        // to the account after its creation.
         let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());
         for mention in succeeded {
             let (raw, _) = self.finalized_transaction(&mention.signature).await?;

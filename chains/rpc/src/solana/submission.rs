@@ -1,9 +1,9 @@
-//! Submits transactions, and interprets a node's refusal. Unknown errors stay errors, and the caller tries
-//! again.
+//! Simulates and broadcasts Solana transactions, and classifies the node's rejections. An
+//! unrecognized error remains an error, and the caller retries.
 //!
-//! Two refusals are special. A transaction names the hash of a recent block, and expires soon after that
-//! block. And each payment creates an account that belongs to its transfer, the receipt: if it exists,
-//! another attempt has paid.
+//! Two rejections need care. An unknown blockhash means either that the transaction has expired, or
+//! that the node is behind. And each payment creates an account unique to its transfer, the
+//! *receipt*: if that already exists, another attempt of the transfer has paid.
 
 use super::{At, SolanaNode};
 use crate::{
@@ -18,12 +18,13 @@ use std::sync::PoisonError;
 use strongroom_chains::{Estimate, SignedTx, solana::blockhash};
 use strongroom_domain::{Bytes, Txid};
 
-/// The transaction failed in a simulation.
+/// The transaction failed the preflight simulation.
 const SIMULATION_FAILED: i64 = -32_002;
 /// A signature is invalid, or the bytes are not a transaction.
 const NO_TRANSACTION: [i64; 2] = [-32_003, -32_602];
 
-/// Depends on the texts of agave, because the code is the same for all simulations.
+/// Classifies a broadcast error. Matches Agave's messages, because all preflight failures share one
+/// code.
 fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if NO_TRANSACTION.contains(&code) {
         return Some(Verdict::No(RejectionReason::Invalid));
@@ -33,16 +34,17 @@ fn verdict(code: i64, message: &str) -> Option<Verdict> {
     }
     let message = message.to_lowercase();
     let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    // Compared as a whole word, because 0x11 is a frozen account.
+    // Error 0x1 is insufficient funds. Match the whole word, because 0x11 is a frozen account.
     let mut words = message.split(|letter: char| !letter.is_alphanumeric());
     let has_code_1 = words.any(|word| word == "0x1");
     Some(if says(&["already been processed"]) {
         Verdict::Known
     } else if says(&["blockhash not found"]) {
-        // The blockhash has expired, or the node is behind. `send` finds out which.
+        // The blockhash has expired, or the node is behind. `send` determines which.
         Verdict::No(RejectionReason::Expired)
     } else if says(&["instruction 3: custom program error: 0x0"]) {
-        // This instruction creates the transfer's receipt, which exists already: another attempt has paid.
+        // Instruction 3 creates the transfer's receipt. It already exists, so another attempt has
+        // paid.
         Verdict::No(RejectionReason::Superseded)
     } else if says(&["insufficient", "no record of a prior credit"]) || has_code_1 {
         Verdict::No(RejectionReason::InsufficientFunds)
@@ -59,7 +61,8 @@ struct Simulated {
 
 impl Simulated {
     fn estimate(self) -> Estimate {
-        // The receipt exists, so another attempt has paid, which the server finds when it looks for that.
+        // An existing receipt isn't a failure: another attempt has paid, and the server finds it by
+        // looking up the receipt.
         let has_receipt = self.err == json!({ "InstructionError": [3, { "Custom": 0 }] });
         if self.err.is_null() || has_receipt {
             return Estimate::Succeeds { gas: 0 };
@@ -72,9 +75,11 @@ impl Simulated {
 }
 
 impl SolanaNode {
-    /// Runs a transaction as if it were signed, and named the newest block.
+    /// Simulates an unsigned message, skipping signature verification and substituting the latest
+    /// blockhash.
     pub(super) async fn run(&self, unsigned: &Bytes) -> Result<Estimate, NodeError> {
-        // A message begins with the number of its signatures, and they come before it.
+        // A message's first byte is its number of signatures. Prepend that many zeroed ones to form
+        // a transaction.
         let count = unsigned.as_slice().first().copied().unwrap_or_default();
         let signatures = [0; 64].repeat(count.into());
         let unsigned = [&[count][..], signatures.as_slice(), unsigned.as_slice()].concat();
@@ -86,6 +91,7 @@ impl SolanaNode {
         Ok(simulated.value.estimate())
     }
 
+    /// Implements [`ChainNode::submit`](crate::ChainNode::submit).
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "sendTransaction";
         let options = json!({ "encoding": "base64", "preflightCommitment": "confirmed" });
@@ -100,8 +106,8 @@ impl SolanaNode {
         Ok(submission)
     }
 
-    /// Whether the blockhash of a transaction is known to be valid still. Several nodes can respond at one
-    /// address, and some are behind.
+    /// Returns whether the transaction's blockhash is known to be still valid. The endpoint may be
+    /// a load balancer in front of several nodes, some of which lag.
     async fn is_valid(&self, signed: &SignedTx) -> Result<bool, NodeError> {
         let blockhash = blockhash(signed.raw.as_slice());
         let last = {

@@ -1,5 +1,7 @@
-//! Accounts: nonces, balances, and what a payment would use. An account is a contract here. Its deployment takes the
-//! network's nonce 0, so its first payment has nonce 1 on the network, and 0 in the log.
+//! Reads Starknet nonces and balances, and simulates payments.
+//!
+//! A Starknet account is a contract, whose deployment uses nonce 0. So its first payment has nonce
+//! 1 on chain, but nonce 0 in the event log.
 
 use super::{CONTRACT_NOT_FOUND, StarknetNode, at, felt::Felt};
 use crate::{NodeError, ScanScope, port::OnChainBalances};
@@ -13,7 +15,7 @@ use strongroom_domain::{Address, Amount, Tokens, deposit::BlockRef};
 
 const CALL: &str = "starknet_call";
 
-/// The error codes of newer and older nodes if a contract has no function with this name, or if the function fails.
+/// The error codes, across node versions, for a missing entry point or a failed call.
 const CONTRACT_FAILS: [i64; 2] = [21, 40];
 
 #[derive(Deserialize)]
@@ -38,12 +40,14 @@ struct Execution {
 }
 
 impl StarknetNode {
+    /// Parses an address into a 32-byte word.
     pub(super) fn word(&self, address: &Address) -> Result<Word, NodeError> {
         parse(self.network, address.as_str())
             .map_err(|error| self.rpc.malformed(CALL, &format!("{address}: {error}")))
     }
 
-    /// The number of an account's next transaction. `None` if nobody has deployed the account.
+    /// Returns the on-chain nonce of an account's next transaction, or `None` if the account isn't
+    /// deployed.
     pub(super) async fn nonce(
         &self,
         account: &Word,
@@ -54,10 +58,11 @@ impl StarknetNode {
         let response: Option<Felt> = self.find(METHOD, request, CONTRACT_NOT_FOUND).await?;
         let Some(response) = response else { return Ok(None) };
         let nonce = response.units().and_then(|units| u64::try_from(units).ok());
-        nonce.map(Some).ok_or_else(|| self.rpc.malformed(METHOD, "more than 64 bits"))
+        nonce.map(Some).ok_or_else(|| self.rpc.malformed(METHOD, "the nonce exceeds 64 bits"))
     }
 
-    /// An account that isn't deployed can't be tried. Its first payment has the usual limits, for which `gas: 0` stands.
+    /// Simulates a payment and returns its L2 gas. An undeployed account can't be simulated, so it
+    /// gets `gas: 0`, which selects the default limits.
     pub(super) async fn try_payment(
         &self,
         from: &Address,
@@ -82,15 +87,17 @@ impl StarknetNode {
             return Err(self.rpc.malformed(METHOD, "expected the result of one transaction"));
         };
         if let Some(reason) = &transaction_trace.execute_invocation.revert_reason {
-            // The first lines are about the account. The contract's reason comes last.
+            // Keep the end: the first lines concern the account, and the token's reason comes last.
             let skipped = reason.chars().count().saturating_sub(300);
             return Ok(Estimate::Fails { reason: reason.chars().skip(skipped).collect() });
         }
         let gas = fee_estimation.l2_gas_consumed.units().and_then(|gas| u64::try_from(gas).ok());
-        let gas = gas.ok_or_else(|| self.rpc.malformed(METHOD, "more than 64 bits of gas"))?;
+        let gas = gas.ok_or_else(|| self.rpc.malformed(METHOD, "the gas exceeds 64 bits"))?;
         Ok(Estimate::Succeeds { gas })
     }
 
+    /// Reads all balances in `scope` as of its height. Fails if a reorg replaces that block
+    /// meanwhile.
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
@@ -111,7 +118,7 @@ impl StarknetNode {
                 holdings.add(address, *asset, balance);
             }
         }
-        // Balances are read by height, so after a reorg some would be of another block.
+        // Balances are read by height, so a reorg in between would mix two blocks.
         let header = self.header(&at(height)).await?.ok_or_else(chain_changed)?;
         if header.at().hash != holdings.at.hash {
             return Err(chain_changed());
@@ -119,14 +126,15 @@ impl StarknetNode {
         Ok(Some(holdings))
     }
 
-    /// `None` if the contract fails or responds with nonsense.
+    /// Returns a token balance, saturating at 2^128 - 1. `None` if the contract fails or returns
+    /// malformed data.
     async fn balance(
         &self,
         owner: &Word,
         token: &Word,
         height: u64,
     ) -> Result<Option<Amount>, NodeError> {
-        // Tokens have one or both of these names.
+        // Tokens implement one or both of these entry points.
         for function in ["balance_of", "balanceOf"] {
             let call = json!({
                 "contract_address": felt(token),
@@ -142,7 +150,7 @@ impl StarknetNode {
                 response => response?,
             };
             return Ok(match response.as_deref() {
-                // Before the token's contract was there, nobody had any.
+                // The token's contract wasn't deployed yet at this height.
                 None => Some(Amount::ZERO),
                 Some([low, Felt(high)]) if *high == [0; 32] => low.units().map(Amount::new),
                 Some([_, _]) => Some(Amount::new(u128::MAX)),

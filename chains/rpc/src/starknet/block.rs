@@ -1,5 +1,7 @@
-//! Blocks, the payments to us in them, and what became of our transactions. STRK is a token like others here, so all
-//! payments are events that contracts logged.
+//! Finds Starknet deposits in blocks, and determines the status and cost of our transactions.
+//!
+//! STRK, the native asset, is an ordinary token contract, so every payment is a `Transfer` event.
+//! Fees are in fri, the base unit of STRK.
 
 use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at, felt::Felt};
 use crate::{
@@ -44,10 +46,10 @@ struct Receipt {
     transaction_hash: Felt,
     actual_fee: ActualFee,
     execution_status: String,
-    /// Missing until the transaction is in a complete block.
+    /// Absent until the transaction's block is closed.
     block_hash: Option<Felt>,
     block_number: Option<u64>,
-    /// The account that the transaction deployed.
+    /// The account that the transaction deployed, if any.
     contract_address: Option<Felt>,
     events: Vec<Event>,
 }
@@ -57,7 +59,7 @@ struct ActualFee {
     amount: Felt,
 }
 
-/// A transaction with one call, or without any.
+/// One of our transactions, which has at most one call.
 #[derive(Deserialize)]
 struct Sent {
     nonce: Felt,
@@ -66,7 +68,7 @@ struct Sent {
     calldata: Vec<Felt>,
 }
 
-/// A block with everything that its contracts logged.
+/// A block with the receipts of all its transactions.
 #[derive(Deserialize)]
 struct WholeBlock {
     block_hash: Felt,
@@ -80,7 +82,7 @@ struct WithReceipt {
     receipt: Receipt,
 }
 
-/// An amount that moved from one account to another.
+/// A decoded `Transfer` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Moved {
     token: Felt,
@@ -94,6 +96,7 @@ impl Header {
         BlockRef { height: self.block_number, hash: self.block_hash.id().into() }
     }
 
+    /// Returns the block's gas prices. `None` if one exceeds 128 bits.
     pub(super) fn prices(&self) -> Option<StarknetTxParams> {
         Some(StarknetTxParams {
             l1_gas: self.l1_gas_price.price_in_fri.units()?,
@@ -108,8 +111,8 @@ impl Event {
         self.keys.first().is_some_and(|name| name.0 == keccak(b"Transfer"))
     }
 
-    /// `None` for other events, for items of collections, and for amounts that no token has. Older contracts have the
-    /// accounts in the data.
+    /// Decodes a fungible `Transfer` event. `None` for other events, NFT transfers, and amounts
+    /// above 128 bits. Older contracts put the addresses in the data rather than the keys.
     fn moved(&self) -> Option<Moved> {
         let (_, rest) = self.keys.split_first()?;
         let values = [rest, self.data.as_slice()].concat();
@@ -121,10 +124,11 @@ impl Event {
 }
 
 impl Sent {
-    /// Whether the token moved that the transaction asked its contract to move. True if it called nothing.
+    /// Returns whether the events show the token transfer that the calldata requested. `true` if
+    /// the transaction made no call.
     fn has_moved(&self, network: Network, receipt: &Receipt) -> Result<bool, String> {
-        // The number of calls, the contract, its function, the number of arguments, and these: the payee, and the
-        // lower and upper half of the amount.
+        // The calldata is: number of calls, contract, selector, number of arguments, payee, and the
+        // low and high halves of the amount.
         let [_, token, _, _, to, amount, _] = *self.calldata.as_slice() else { return Ok(true) };
         let expected_amount =
             Amount::new(amount.units().ok_or("it pays more than 2^128 base units")?);
@@ -133,8 +137,8 @@ impl Sent {
             movement.token == token && Some(movement.from) == self.sender_address
         });
         let mut own_movements: Vec<Moved> = own_movements.collect();
-        // The last event is the network's fee, which is paid in STRK. Without a policy's tokens, `asset_of` knows only
-        // STRK.
+        // The last event is the network fee, which is paid in STRK. With an empty token list,
+        // `asset_of` recognizes only STRK.
         let is_strk = asset_of(&Tokens::default(), network, &token.0).is_some();
         let fee = receipt.actual_fee.amount.units().map(Amount::new);
         if is_strk && own_movements.last().map(|last| last.amount) == fee {
@@ -148,13 +152,14 @@ impl Sent {
 }
 
 impl StarknetNode {
-    /// `None` if there is no such block.
+    /// Fetches a block's header. Returns `None` if there is no such block.
     pub(super) async fn header(&self, block: &Value) -> Result<Option<Header>, NodeError> {
         let request = json!({ "block_id": block });
         self.find("starknet_getBlockWithTxHashes", request, BLOCK_NOT_FOUND).await
     }
 
-    /// Reads the whole block, because some nodes find none of its events for a while when asked for those alone.
+    /// Extracts the payments to our addresses from the block at `height`. Fetches the whole block,
+    /// because on some nodes an event query temporarily returns nothing for it.
     pub(super) async fn payments_to_us(
         &self,
         height: u64,
@@ -189,6 +194,7 @@ impl StarknetNode {
         Ok(Some(payments.into_block(at, previous)))
     }
 
+    /// Implements [`ChainNode::status`](crate::ChainNode::status).
     pub(super) async fn transaction_status(
         &self,
         id: &Txid,
@@ -199,7 +205,7 @@ impl StarknetNode {
         let request = || json!({ "transaction_hash": felt(&hash.0) });
         let receipt: Option<Receipt> = self.find(METHOD, request(), TRANSACTION_NOT_FOUND).await?;
         let Some(receipt) = receipt else {
-            // A node knows what it has relayed before there is a receipt.
+            // A node knows the status of a transaction that it relayed before there is a receipt.
             let method = "starknet_getTransactionStatus";
             let response: Option<Value> =
                 self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
@@ -219,7 +225,7 @@ impl StarknetNode {
             has_moved.map_err(|reason| self.rpc.malformed(METHOD, &format!("{id}: {reason}")))?;
         let cost = self.cost(&sent, &receipt, height).await?;
         let tip = self.last_block().await?.at();
-        // The chain may have changed since the receipt.
+        // A reorg may have occurred since the receipt was fetched.
         let hash_now = self.header(&at(height)).await?.map(|header| header.block_hash);
         if tip.height < height || hash_now != Some(block) {
             let reason = format!("its chain changed during a search for {id}");
@@ -230,8 +236,8 @@ impl StarknetNode {
         Ok(TransactionStatus::in_block(at, tip.height, succeeded, Some(cost)))
     }
 
-    /// The fee that the network took. For an account's first payment it includes the transaction with number 0, which
-    /// deployed the account.
+    /// Returns the fee paid. For an account's first payment, this includes the fee of the nonce 0
+    /// transaction that deployed the account.
     async fn cost(&self, sent: &Sent, receipt: &Receipt, height: u64) -> Result<Amount, NodeError> {
         let wrong = |reason: &str| self.rpc.malformed(WHOLE_BLOCK, reason);
         let fee = |receipt: &Receipt| {
@@ -259,7 +265,8 @@ impl StarknetNode {
         total.ok_or_else(|| wrong("fees above 2^128 fri"))
     }
 
-    /// Searches the block with an account's first transaction, at `height` or below.
+    /// Binary-searches for the block, at or below `height`, that contains an account's first
+    /// transaction.
     async fn first_block(&self, account: &Word, height: u64) -> Result<u64, NodeError> {
         let mut low = 0_u64;
         let mut high = height;

@@ -1,10 +1,10 @@
-//! Parses the numbers of nodes' responses: `0x` and hexadecimal digits, without zeros at the beginning. Starknet calls
-//! them felts (field elements), and uses them for amounts, addresses and hashes.
+//! Parses the felts (field elements) in Starknet responses, which represent amounts, addresses and
+//! hashes. Nodes encode them as `0x` and hex digits, without leading zeros.
 
 use serde::Deserialize;
 use strongroom_chains::starknet::Word;
 
-/// At most 256 bits.
+/// A big-endian value of at most 256 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Felt(pub(super) Word);
@@ -22,13 +22,13 @@ impl TryFrom<String> for Felt {
 }
 
 impl Felt {
-    /// `None` above 2^128, which no amount, price or nonce reaches.
+    /// Converts to an integer. `None` if it exceeds 128 bits, which no amount, price or nonce does.
     pub(super) fn units(self) -> Option<u128> {
         let ([high, low], []) = self.0.as_chunks::<16>() else { return None };
         (*high == [0; 16]).then(|| u128::from_be_bytes(*low))
     }
 
-    /// As the log writes hashes.
+    /// Formats the value as a hash in the event log's form: 64 hex digits without a prefix.
     pub(super) fn id(self) -> String {
         hex::encode(self.0)
     }

@@ -1,5 +1,7 @@
-//! Client of a Starknet node's JSON-RPC API, version 0.8 or later. STRK is a token like others there, and an account is
-//! a contract, which we deploy with its first payment.
+//! The [`ChainNode`] client for Starknet, over JSON-RPC version 0.8 or later.
+//!
+//! STRK, the native asset, is an ordinary token contract. Accounts are contracts too, and ours are
+//! deployed together with their first payment.
 
 mod account;
 mod block;
@@ -19,11 +21,12 @@ use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
 use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
-/// Error codes of Starknet's API specification.
+// Error codes from the Starknet JSON-RPC specification.
 const CONTRACT_NOT_FOUND: i64 = 20;
 const BLOCK_NOT_FOUND: i64 = 24;
 const TRANSACTION_NOT_FOUND: i64 = 29;
 
+/// A JSON-RPC client for a Starknet node.
 pub struct StarknetNode {
     rpc: Transport,
     network: Network,
@@ -31,15 +34,15 @@ pub struct StarknetNode {
     progress: ScanProgress,
 }
 
-/// The state after the block at this height.
+/// Returns the `block_id` parameter for the block at `height`.
 fn at(height: u64) -> Value {
     json!({ "block_number": height })
 }
 
 impl StarknetNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        // Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
+        // Nodes return the chain ID, such as `SN_MAIN`, hex-encoded.
         let chain_id_check = ChainIdCheck {
             method: "starknet_chainId",
             params: json!({}),
@@ -50,7 +53,8 @@ impl StarknetNode {
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// Calls a method that is safe to repeat. `None` if the node responds with the error code `missing`.
+    /// Calls an idempotent method. Returns `None` if the node responds with the error code
+    /// `missing`.
     async fn find<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -87,7 +91,7 @@ impl ChainNode for StarknetNode {
     fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let prices = self.last_block().await?.prices();
-            let unknown = || self.rpc.unavailable("it doesn't tell the prices of gas");
+            let unknown = || self.rpc.unavailable("it reports no valid gas prices");
             Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
         })
     }
@@ -117,7 +121,8 @@ impl ChainNode for StarknetNode {
     ) -> NodeFuture<'a, Option<String>> {
         Box::pin(async move {
             let Spends::AccountNonce(number) = spends else { return Ok(None) };
-            // The network's nonces are higher by 1 than the log's, because an account's deployment has the first.
+            // On-chain nonces are 1 higher than those in the event log, because the account's
+            // deployment uses nonce 0.
             let nonce = self.nonce(&self.word(from)?, &at(height)).await?.unwrap_or_default();
             let next = nonce.saturating_sub(1);
             Ok((next > *number).then(|| {

@@ -1,7 +1,9 @@
-//! Submits transactions, and interprets a node's refusal. Unknown errors stay errors, and the caller tries again.
+//! Broadcasts Starknet transactions and classifies the node's rejections. An unrecognized error
+//! remains an error, and the caller retries.
 //!
-//! An account is a contract, which must be deployed before it can pay. So signers sign its deployment together with its
-//! first payment, and a transaction that takes the deployment's place if somebody else has deployed the account.
+//! An account is a contract that must be deployed before it can pay. With an account's first
+//! payment, signers therefore also sign its deployment, and a substitute that uses up nonce 0 in
+//! case a third party has already deployed the account.
 
 use super::{StarknetNode, felt::Felt};
 use crate::{
@@ -20,30 +22,32 @@ struct Response {
     transaction_hash: Felt,
 }
 
-/// By the error codes of Starknet's API specification.
+/// Classifies a broadcast error by its code in the Starknet JSON-RPC specification.
 const fn verdict(code: i64) -> Option<Verdict> {
     Some(match code {
         59 => Verdict::Known,
-        // The nonce is wrong, because another transaction has used it.
+        // Invalid nonce: another transaction has used it.
         52 => Verdict::No(RejectionReason::Superseded),
-        // Too little gas, a price that is too low, or less than a tenth more than what it replaces.
+        // The gas limit or price is too low, or a replacement offers less than 10% more.
         53 | 64 | 65 => Verdict::No(RejectionReason::FeeTooLow),
         54 => Verdict::No(RejectionReason::InsufficientFunds),
-        // The account refuses the signature, there is no account, or the version is unknown.
+        // Signature validation failed, the sender is not an account, or the version is unsupported.
         55 | 58 | 61 => Verdict::No(RejectionReason::Invalid),
         _ => return None,
     })
 }
 
 impl StarknetNode {
-    /// An account's first payment follows the account's deployment. A node takes both at once.
+    /// Broadcasts a payment, preceded by the account's deployment if it is the first. Nodes accept
+    /// the two back to back.
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let Some(submission) = submission(self.network, signed.raw.as_slice()) else {
-            return Err(self.rpc.malformed("submission", "the bytes are no transaction of ours"));
+            return Err(self.rpc.malformed("submission", "cannot decode the signed transaction"));
         };
         if let Some(first) = &submission.first
             && let BroadcastOutcome::Rejected(rejection) = self.deploy(&submission.from, first).await?
-            // If it is superseded, another transaction has used number 0, and the payment can follow.
+            // If it is superseded, another transaction has used nonce 0, and the payment can
+            // follow.
             && rejection.reason != RejectionReason::Superseded
         {
             return Ok(BroadcastOutcome::Rejected(rejection));
@@ -55,14 +59,14 @@ impl StarknetNode {
         }) = &submitted
             && self.nonce(&submission.from, &json!("latest")).await?.is_none()
         {
-            // The node hasn't carried out the deployment yet, so the payment isn't wrong.
+            // The node hasn't executed the deployment yet, so the payment itself isn't invalid.
             let reason = format!("the account isn't deployed yet: {message}");
             return Err(self.rpc.unavailable(reason));
         }
         Ok(submitted)
     }
 
-    /// Deploys an account, or uses up number 0 if somebody else has deployed it.
+    /// Deploys the account, or uses up nonce 0 if a third party has deployed it.
     async fn deploy(
         &self,
         account: &Word,
@@ -75,7 +79,7 @@ impl StarknetNode {
         }
     }
 
-    /// Submits one transaction. `signed` is the payment, whose id the node must confirm.
+    /// Broadcasts one transaction. If `signed` is given, the node must report the same txid.
     async fn submit_one(
         &self,
         transaction: &Value,

@@ -1,8 +1,9 @@
-//! JSON-RPC or plain JSON over HTTP, with limits for time, size and retries. Ignores redirects and proxy
-//! variables, because they could send credentials elsewhere.
+//! The HTTP transport shared by all node clients: JSON-RPC or REST, with timeouts, a response size
+//! limit and retries. It ignores redirects and proxy environment variables, which could send
+//! credentials elsewhere.
 //!
-//! A node must show that it is on the right chain before any of its responses is used. From a wrong one, worthless coins
-//! of a testnet would be credited as real ones.
+//! Before any response is used, the node must pass a [`ChainIdCheck`]. Otherwise a misconfigured
+//! node could get worthless testnet deposits credited as real ones.
 
 use crate::{
     endpoint::{Endpoint, Login},
@@ -19,14 +20,13 @@ use std::{
 use strongroom_chains::SignedTx;
 use strongroom_domain::Txid;
 
-/// The maximum size of a response, unless a client needs more. A full Bitcoin block with verbosity 2
-/// has about 20 MB.
+/// The default response size limit. A full Bitcoin block at verbosity 2 is about 20 MB.
 const BODY_LIMIT: usize = 64 * MIB;
 pub(crate) const MIB: usize = 1024 * 1024;
 const MAX_ATTEMPTS: u32 = 3;
-/// An unused connection is closed after this time. It must be short: Bitcoin Core can't shut down while a client keeps
-/// an idle connection, by default for up to 30 seconds. And if the node closes the connection first, the response to a
-/// submission is lost.
+/// How long an idle connection is kept. It must be short: an idle connection delays Bitcoin Core's
+/// shutdown, by default for up to 30 seconds. And if the node closes the connection first, the
+/// response to a broadcast is lost.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pauses between attempts. Jitter keeps the clients of a recovering node from all calling it at once.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
@@ -34,7 +34,7 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_factor(4.0)
     .with_jitter()
     .without_max_times();
-/// Longer messages of nodes are cut to so many characters.
+/// Messages from nodes are truncated to this many characters.
 const MESSAGE_LIMIT: usize = 300;
 
 /// Bitcoin Core's `RPC_IN_WARMUP`: the node is still loading its chain.
@@ -42,7 +42,7 @@ const IN_WARMUP: i64 = -28;
 /// "Limit exceeded" (EIP-1474): a provider's rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
 
-/// An error object of JSON-RPC 1.0 or 2.0.
+/// A JSON-RPC 1.0 or 2.0 error object.
 #[derive(Debug, Deserialize)]
 struct Fault {
     code: i64,
@@ -56,39 +56,43 @@ struct Reply {
     error: Option<Fault>,
 }
 
-/// The form in which a node takes calls.
+/// How calls are encoded as HTTP requests.
 #[derive(Clone, Copy)]
 pub(crate) enum RpcStyle {
-    /// With the field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of responses.
+    /// JSON-RPC with this `jsonrpc` version. Bitcoin Core needs "1.0" for its legacy response
+    /// format.
     JsonRpc(&'static str),
-    /// A method is a path below the node's URL, to which the parameters are posted as a JSON object.
+    /// The method is a path under the node's URL, and the parameters are posted as a JSON object.
     Post,
-    /// A method is a path, and the parameters are in the URL.
+    /// The method is a path under the node's URL, and the parameters are the query string.
     Get,
 }
 
-/// A question by which a node shows its chain.
+/// A call whose response identifies the node's network, such as its genesis hash or chain ID.
 pub(crate) struct ChainIdCheck {
     pub(crate) method: &'static str,
     pub(crate) params: Value,
-    /// Takes the part out of the response that must be `expected`.
+    /// Extracts from the response the value that must equal `expected`.
     pub(crate) read: fn(Value) -> Option<String>,
     pub(crate) expected: String,
 }
 
+/// An HTTP client for one node.
 pub(crate) struct Transport {
     http: reqwest::Client,
     endpoint: Endpoint,
     style: RpcStyle,
     chain_id_checks: Vec<ChainIdCheck>,
-    /// Reset by every outage, because another node may respond at the same address afterwards.
+    /// Reset by every outage, because a different node may respond at the same address afterward.
     is_chain_checked: AtomicBool,
     next_id: AtomicU64,
+    /// The maximum response size in bytes.
     pub(crate) body_limit: usize,
 }
 
 impl Transport {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the transport without connecting, so that the server can start while the node is
+    /// down.
     pub(crate) fn new(
         endpoint: Endpoint,
         style: RpcStyle,
@@ -114,7 +118,8 @@ impl Transport {
         Ok(Self { http, endpoint, style, chain_id_checks, is_chain_checked, next_id, body_limit })
     }
 
-    /// Calls a method that is safe to repeat. For a result that may be `null`, `T` must be `Option` or `()`.
+    /// Calls an idempotent method, retrying while the node is unavailable. If the result may be
+    /// `null`, `T` must be an `Option` or `()`.
     pub(crate) async fn request<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -124,7 +129,8 @@ impl Transport {
         self.call(self.endpoint.time_limit, method, &params, MAX_ATTEMPTS).await
     }
 
-    /// Calls a method that must not be repeated after its response was lost. Without a `limit`, the endpoint's applies.
+    /// Calls a method without retrying, for calls that must not be repeated after a lost response.
+    /// `limit` overrides the endpoint's timeout.
     pub(crate) async fn request_once<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -135,6 +141,7 @@ impl Transport {
         self.call(limit.unwrap_or(self.endpoint.time_limit), method, &params, 1).await
     }
 
+    /// Runs the chain ID checks, unless they have passed since the last outage.
     async fn check_chain(&self) -> Result<(), NodeError> {
         if self.is_chain_checked.load(Ordering::Acquire) {
             return Ok(());
@@ -142,16 +149,17 @@ impl Transport {
         for ChainIdCheck { method, params, read, expected } in &self.chain_id_checks {
             let response =
                 match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
-                    // For example, the node has not loaded the block yet that identifies its network.
+                    // For example, the node hasn't yet synced the block that identifies its
+                    // network.
                     Err(NodeError::Rejected { message, .. }) => {
                         let reason =
-                            format!("it can't show its chain by {method} {params}: {message}");
+                            format!("cannot verify its chain with {method} {params}: {message}");
                         return Err(self.unavailable(reason));
                     }
                     response => response?,
                 };
             let actual =
-                read(response).ok_or_else(|| self.malformed(method, "it names no chain"))?;
+                read(response).ok_or_else(|| self.malformed(method, "it contains no chain ID"))?;
             self.expect_chain(expected, &actual)?;
         }
         self.is_chain_checked.store(true, Ordering::Release);
@@ -166,7 +174,7 @@ impl Transport {
         Err(NodeError::WrongChain { node, expected: expected.to_owned(), actual: shorten(actual) })
     }
 
-    /// Makes the next call check the chain again, if this response shows an outage.
+    /// Forces a new chain ID check before the next call if this result indicates an outage.
     fn note_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
         if response.as_ref().is_err_and(NodeError::is_unavailable) {
             self.is_chain_checked.store(false, Ordering::Release);
@@ -181,13 +189,14 @@ impl Transport {
         params: &Value,
         attempts: u32,
     ) -> Result<T, NodeError> {
-        // Each attempt has only a part of the time limit, so that a dead connection leaves time for another one.
+        // Each attempt gets only a share of the timeout, so that a dead connection leaves time for
+        // a retry.
         let share = limit / attempts;
         let calling = async {
             for (attempt, pause) in (1..attempts).zip(BACKOFF.build()) {
                 match self.call_once(method, params, share).await {
                     Err(error @ NodeError::Unavailable { .. }) => {
-                        tracing::debug!(%error, method, attempt, "asking the node again");
+                        tracing::debug!(%error, method, attempt, "retrying the node request");
                     }
                     response => return response,
                 }
@@ -203,7 +212,8 @@ impl Transport {
         serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
     }
 
-    /// Posts bytes to a path of a REST API. Never repeated. Returns the status and the body of the response.
+    /// Posts raw bytes with the content type `kind` to a REST path, without retrying. Returns the
+    /// HTTP status and the response body.
     pub(crate) async fn post(
         &self,
         method: &str,
@@ -215,7 +225,7 @@ impl Transport {
         self.note_outage(self.exchange(method, request.timeout(self.endpoint.time_limit)).await)
     }
 
-    /// The address of a method that is a path.
+    /// Returns the URL of a REST method.
     fn path(&self, method: &str) -> reqwest::Url {
         let mut url = self.endpoint.url.clone();
         url.set_path(&format!("{}/{method}", url.path().trim_end_matches('/')));
@@ -252,7 +262,8 @@ impl Transport {
         }
     }
 
-    /// Sends a request. Returns the status and the body of the response.
+    /// Authenticates and sends a request. Returns the HTTP status and the size-limited response
+    /// body.
     async fn exchange(
         &self,
         method: &str,
@@ -263,7 +274,7 @@ impl Transport {
             request = if let RpcStyle::JsonRpc(_) = self.style {
                 request.basic_auth(user, Some(password.as_str()))
             } else {
-                // Services take their key in a header of their own.
+                // REST services take their API key in a custom header, named by `user`.
                 request.header(user, password.as_str())
             };
         }
@@ -274,7 +285,7 @@ impl Transport {
                 return Err(self.unavailable(format!("it refuses our credentials (HTTP {status})")));
             }
             429 | 502 | 503 | 504 => {
-                // Our own programs explain the status in a text.
+                // Our own services explain the status in a plain-text body.
                 let is_text = response.headers().get("content-type");
                 let is_text =
                     is_text.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
@@ -300,8 +311,8 @@ impl Transport {
         Ok((status, body))
     }
 
-    /// Parses a response of JSON-RPC. The body matters more than the status, because Bitcoin Core returns errors
-    /// with HTTP 404 and 500.
+    /// Parses a JSON-RPC response. The body takes precedence over the HTTP status, because Bitcoin
+    /// Core returns RPC errors with 404 and 500.
     fn parse_reply(
         &self,
         method: &str,
@@ -326,20 +337,21 @@ impl Transport {
             });
         }
         if reply.id != id {
-            return Err(self.malformed(method, "it responds to another request"));
+            return Err(self.malformed(method, "its ID doesn't match the request"));
         }
         Ok(reply.result)
     }
 
     fn no_connection(&self, error: reqwest::Error) -> NodeError {
         let kind = if error.is_timeout() { "too slow" } else { "no connection" };
-        // Removes the URL, which may contain a provider's access key.
+        // Strip the URL, which may contain a provider's API key.
         let error = error.without_url();
         let cause = std::iter::successors(std::error::Error::source(&error), |e| e.source()).last();
         self.unavailable(format!("{kind}: {}", cause.unwrap_or(&error)))
     }
 
-    /// Checks by the id in the node's response that it accepted the transaction `meant`.
+    /// Returns [`BroadcastOutcome::Accepted`] if the txid that the node reported is that of
+    /// `submitted`, and an error otherwise.
     pub(crate) fn accepted(
         &self,
         method: &str,
@@ -349,7 +361,7 @@ impl Transport {
         if *id == meant.id {
             return Ok(BroadcastOutcome::Accepted);
         }
-        let reason = format!("the bytes are transaction {id}, the caller meant {}", meant.id);
+        let reason = format!("it reports transaction ID {id}; expected {}", meant.id);
         Err(self.malformed(method, &reason))
     }
 
@@ -368,7 +380,7 @@ impl Transport {
     }
 }
 
-/// A node's message, cut to a length that humans read.
+/// Truncates an untrusted message from a node to [`MESSAGE_LIMIT`] characters.
 pub(crate) fn shorten(foreign: &str) -> String {
     foreign.chars().take(MESSAGE_LIMIT).collect()
 }

@@ -1,4 +1,6 @@
-//! Accounts: balances, and what a token's contract says before it is paid.
+//! Reads Tron balances for reconciliation, and simulates token calls before a payment is planned.
+//!
+//! Requests set `visible: true`, which makes the node take addresses in Base58.
 
 use super::TronNode;
 use crate::{
@@ -17,10 +19,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Tokens};
 
-/// Runs a contract without a transaction.
+/// Executes a contract call without broadcasting a transaction.
 const SIMULATE: &str = "wallet/triggerconstantcontract";
 
-/// The result of a simulated call. Nodes leave out numbers that are 0.
+/// The result of a simulated call. Nodes omit fields whose value is 0.
 #[derive(Deserialize)]
 struct Simulated {
     result: Verdict,
@@ -34,13 +36,13 @@ struct Simulated {
 struct Verdict {
     #[serde(default)]
     result: bool,
-    /// Why the contract stopped, in hexadecimal digits.
+    /// The hex-encoded reason why execution failed.
     message: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct NativeBalance {
-    /// In sun.
+    /// In sun (10^-6 TRX).
     #[serde(default)]
     balance: u64,
 }
@@ -51,6 +53,7 @@ impl TronNode {
         Ok(self.find::<Value>("wallet/getcontract", request).await?.is_some())
     }
 
+    /// Converts a Tron address to the 20-byte form used in ABI encoding.
     fn account(&self, address: &Address) -> Result<EvmAddress, NodeError> {
         parse(self.network, address.as_str())
             .map(EvmAddress::new)
@@ -73,7 +76,8 @@ impl TronNode {
         self.ask(SIMULATE, request).await
     }
 
-    /// Recognizes tokens whose balances are shares of a pool, such as stUSDT.
+    /// Detects a rebasing token such as stUSDT by its `sharesOf` getter, and returns the reason for
+    /// rejecting it.
     pub(super) async fn has_shares(
         &self,
         token: &Address,
@@ -84,7 +88,8 @@ impl TronNode {
         Ok((is_number && result.message.is_none()).then_some(HAS_SHARES))
     }
 
-    /// Simulates a payment of a token. Nodes refuse to pay TRX to a contract.
+    /// Simulates a token payment and returns its energy. For TRX, only checks that the payee isn't
+    /// a contract, because nodes reject such transfers.
     pub(super) async fn try_payment(
         &self,
         from: &Address,
@@ -112,7 +117,7 @@ impl TronNode {
         Ok(Estimate::Fails { reason })
     }
 
-    /// The present balances of these addresses. Nodes don't know earlier states.
+    /// Returns the current balances of these addresses. Nodes have no historical state.
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
@@ -136,7 +141,7 @@ impl TronNode {
         Ok(Some(holdings))
     }
 
-    /// `None` if the contract fails or responds with nonsense.
+    /// Returns a token balance. `None` if the contract fails or returns malformed data.
     async fn token_balance(
         &self,
         owner: &Address,

@@ -1,4 +1,7 @@
-//! Reads final blocks, the payments to us in them, and the results of our transactions.
+//! Finds Tron deposits in blocks, and determines the status of our transactions.
+//!
+//! Blocks and receipts are read through the `walletsolidity` API, which serves only solidified
+//! (final) blocks.
 
 use super::TronNode;
 use crate::{
@@ -18,10 +21,11 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, Txid, deposit::BlockRef};
 
-/// The final block with this number.
+/// Returns a final block by number.
 pub(super) const BY_NUMBER: &str = "walletsolidity/getblockbynum";
 
-/// A final block by number, or the last one. With `detail: false` the node omits the transactions.
+/// Returns a final block by number, or the latest one. With `detail: false` the node omits the
+/// transactions.
 const HEADER: &str = "walletsolidity/getblock";
 
 #[derive(Deserialize)]
@@ -38,7 +42,7 @@ struct Header {
     raw_data: HeaderData,
 }
 
-/// Nodes leave out numbers that are 0.
+/// The header's fields. Nodes omit those whose value is 0.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct HeaderData {
@@ -82,23 +86,23 @@ struct Parameter {
     value: Value,
 }
 
-/// The result of a transaction in a block.
+/// A transaction's receipt (`TransactionInfo`).
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Outcome {
     id: Hash<Txid>,
-    /// In sun.
+    /// In sun (10^-6 TRX).
     #[serde(default)]
     fee: u64,
     #[serde(default)]
     block_number: u64,
-    /// `FAILED`, or nothing.
+    /// `FAILED`, or absent on success.
     result: Option<String>,
     #[serde(default)]
     log: Vec<Log>,
 }
 
-/// An event that a contract logged. Accounts have 20 bytes here, or are spelt as addresses.
+/// An event log. Its address is either 20 bytes in hex, or in Base58.
 #[derive(Deserialize)]
 struct Log {
     address: String,
@@ -130,7 +134,7 @@ fn parse_account(network: Network, text: &str) -> Option<Account> {
 }
 
 impl Log {
-    /// The token that moved. `None` for other events, and for amounts that no token has.
+    /// Decodes a TRC-20 `Transfer` event. `None` for other events, and for amounts above 128 bits.
     fn moved(&self, network: Network) -> Option<TokenMovement> {
         let data: [u8; 32] = hex::decode(&self.data).ok()?.try_into().ok()?;
         // Doesn't validate the padding of address topics, which can hold Tron's prefix byte `41`.
@@ -157,13 +161,14 @@ impl TronNode {
         Ok(self.find::<Response>(HEADER, request).await?.map(|header| header.at()))
     }
 
-    /// `None` if the block isn't final, or doesn't exist.
+    /// Fetches a block with its transactions. Returns `None` if it isn't final or doesn't exist.
     async fn block_at(&self, height: u64) -> Result<Option<Response>, NodeError> {
         // With `visible: true`, java-tron prints user-supplied bytes as text, and fails on some mainnet blocks.
         self.find(BY_NUMBER, json!({ "num": height })).await
     }
 
-    /// Calls a method whose response may be missing. Nodes then respond with an empty object.
+    /// Calls a lookup method. Returns `None` for an empty object, which is how nodes report "not
+    /// found".
     pub(super) async fn find<T: serde::de::DeserializeOwned>(
         &self,
         method: &str,
@@ -177,24 +182,25 @@ impl TronNode {
         read.map(Some).map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }
 
-    /// The results of a block's transactions.
+    /// Fetches the receipts of a block that has `count` transactions.
     async fn outcomes(&self, height: u64, count: usize) -> Result<Vec<Outcome>, NodeError> {
-        // Nodes don't say that of the first block, which pays nobody of ours.
+        // Nodes have no receipts for the genesis block, which contains no payment to us.
         if count == 0 || height == 0 {
             return Ok(Vec::new());
         }
         let request = json!({ "num": height });
         let outcomes: Vec<Outcome> =
             self.ask("walletsolidity/gettransactioninfobyblocknum", request).await?;
-        // A node that keeps no history, or is behind, responds with an empty list.
+        // A node that keeps no history, or is behind, returns an empty list.
         if outcomes.len() == count {
             Ok(outcomes)
         } else {
-            let reason = format!("it lacks what became of the transactions in block {height}");
+            let reason = format!("it lacks the transaction receipts of block {height}");
             Err(self.rpc.unavailable(reason))
         }
     }
 
+    /// Fetches the final block at `height` and extracts its payments to our addresses.
     pub(super) async fn payments_to_us(
         &self,
         height: u64,
@@ -218,7 +224,7 @@ impl TronNode {
         Ok(Some(payments.into_block(response.at(), previous)))
     }
 
-    /// Until its block is final, a transaction counts as if it waited for one.
+    /// Returns a transaction's status. Until its block is final, it is reported as in the mempool.
     pub(super) async fn transaction_status(
         &self,
         id: &Txid,
@@ -241,7 +247,8 @@ impl TronNode {
         Ok(TransactionStatus::in_block(at, tip, self.has_paid(&outcome).await?, cost))
     }
 
-    /// A token has moved only if its contract logged that.
+    /// Returns whether the transaction succeeded. A token transfer also needs a matching event from
+    /// its contract.
     async fn has_paid(&self, outcome: &Outcome) -> Result<bool, NodeError> {
         const METHOD: &str = "walletsolidity/gettransactionbyid";
         let Hash(id) = &outcome.id;
@@ -295,6 +302,7 @@ fn add_native_payments(
     Ok(())
 }
 
+/// Adds a successful transaction's TRC-20 transfers to our addresses.
 fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
     if outcome.result.is_some() {
         return;

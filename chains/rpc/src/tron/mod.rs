@@ -1,8 +1,9 @@
-//! Client of a Tron node's HTTP API. Believes only blocks that the network can't replace any more, which Tron
-//! calls solidified, so nothing that it reports is undone.
+//! The [`ChainNode`] client for Tron, over java-tron's HTTP API. It reports only solidified (final)
+//! blocks, so they are never reorged.
 //!
-//! Transactions on Tron have no account nonce. Each names a recent block, and expires. The work of a token's contract
-//! is paid as *energy*. So a quote, from which transactions are planned, has the last block and the price of energy.
+//! Tron has no account nonces: each transaction references a recent block and has an expiry.
+//! Contract execution is paid for in *energy*. The transaction parameters therefore consist of the
+//! latest final block and the energy price.
 
 mod account;
 mod block;
@@ -21,6 +22,7 @@ use strongroom_domain::{
     Address, BlockHash, Network, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
 };
 
+/// An HTTP client for a Tron node.
 pub struct TronNode {
     rpc: Transport,
     network: Network,
@@ -41,9 +43,9 @@ struct Parameter {
 }
 
 impl TronNode {
-    /// Doesn't connect yet, so that the server can start while its node is down.
+    /// Creates the client without connecting, so that the server can start while the node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        // The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
+        // The CAIP-2 reference is the last 4 bytes of the genesis block's ID, in decimal.
         let chain_id_check = ChainIdCheck {
             method: block::BY_NUMBER,
             params: json!({ "num": 0 }),
@@ -57,7 +59,7 @@ impl TronNode {
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// Calls a method that is safe to repeat. Errors have their own form here, with HTTP 200.
+    /// Calls an idempotent method. Tron reports errors with HTTP 200 and an `Error` field.
     async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
         let response: Value = self.rpc.request(method, params).await?;
         if let Some(error) = response.get("Error") {

@@ -1,8 +1,9 @@
-//! Submits transactions, and interprets a node's refusal. Unknown errors stay errors, and the caller tries
-//! again.
+//! Broadcasts Tron transactions and classifies the node's rejections. An unrecognized code is
+//! reported as an unavailable node, and the caller retries.
 //!
-//! After an expired transaction, the server makes another one for the same payment. If the first could still get into a
-//! block, both would pay. So a transaction counts as expired only if a final block is later than its expiry.
+//! When a transaction expires, the server creates another for the same payment. If the first could
+//! still be included, the payee would be paid twice. So a transaction is reported as expired only
+//! once a final block is later than its expiry.
 
 use super::TronNode;
 use crate::{BroadcastOutcome, NodeError, RejectionReason, verdict::Verdict};
@@ -16,7 +17,7 @@ const METHOD: &str = "wallet/broadcasthex";
 struct Response {
     #[serde(default)]
     result: bool,
-    /// A `response_code` of java-tron's `api.proto`.
+    /// A `response_code` from java-tron's `api.proto`.
     #[serde(default)]
     code: String,
     #[serde(default)]
@@ -28,7 +29,7 @@ struct Response {
 fn verdict(code: &str, message: &str) -> Option<Verdict> {
     Some(match code {
         "DUP_TRANSACTION_ERROR" => Verdict::Known,
-        // It has expired, or the node doesn't know the block that it names. `send` finds out which.
+        // It has expired, or the node doesn't know its reference block. `send` determines which.
         "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::No(RejectionReason::Expired),
         "BANDWITH_ERROR" => Verdict::No(RejectionReason::InsufficientFunds),
         "CONTRACT_VALIDATE_ERROR"
@@ -40,12 +41,13 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
         | "CONTRACT_VALIDATE_ERROR"
         | "CONTRACT_EXE_ERROR"
         | "TOO_BIG_TRANSACTION_ERROR" => Verdict::No(RejectionReason::Invalid),
-        // The node is busy, or has no connection to other nodes.
+        // For example, the node is busy or has no peers.
         _ => return None,
     })
 }
 
 impl TronNode {
+    /// Implements [`ChainNode::submit`](crate::ChainNode::submit).
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let request = json!({ "transaction": signed.raw });
         let Response { result, code, message, txid } =
@@ -61,8 +63,9 @@ impl TronNode {
         Ok(submission)
     }
 
-    /// Whether a final block is later than the transaction's expiry. If the chain halts, its time stands still,
-    /// and it can take an old transaction when it goes on.
+    /// Returns whether a final block is later than the transaction's expiry. The wall clock won't
+    /// do: if the chain halts, its time stands still, and it can include an old transaction when it
+    /// resumes.
     async fn has_expired(&self, signed: &SignedTx) -> Result<bool, NodeError> {
         let last_ms = self.last_block().await?.time_ms();
         Ok(expires_ms(signed.raw.as_slice()).is_some_and(|expires_ms| expires_ms < last_ms))

@@ -1,5 +1,5 @@
-//! Standard output scripts and their addresses on each network (BIP 173, BIP 350, base58check,
-//! cashaddr).
+//! Converts between standard output scripts ([`Destination`]) and their addresses on Bitcoin,
+//! Litecoin and Bitcoin Cash: bech32 (BIP 173), bech32m (BIP 350), base58check and cashaddr.
 
 use super::{Chain, SECP, cash};
 use crate::{AddressError, KeyError, cache::Cache};
@@ -16,29 +16,34 @@ use bitcoin::{
 use std::convert::Infallible;
 use strongroom_domain::Address;
 
-/// The prefixes of segwit addresses on our networks and on those that users confuse with them.
+/// The bech32 prefixes (human-readable parts) of our networks, and of those that users confuse with
+/// them.
 const KNOWN_HRPS: [&str; 8] = ["bcrt", "bc", "tb", "rltc", "tltc", "ltc", "ltcmweb", "tmweb"];
 
-/// Taproot output keys by their internal keys.
+/// Caches the Taproot output key of each internal key.
 static OUTPUT_KEYS: Cache<[u8; 32], [u8; 32]> = Cache::new();
 
-/// A standard output script.
+/// A standard output script, independent of the network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Destination {
+    /// Pay to public key hash.
     P2pkh([u8; 20]),
+    /// Pay to script hash (BIP 16).
     P2sh([u8; 20]),
-    /// Only on Bitcoin Cash (CHIP-2022-05).
+    /// Pay to a 32-byte script hash. Only on Bitcoin Cash (CHIP-2022-05).
     P2sh32([u8; 32]),
+    /// Pay to witness public key hash (BIP 141).
     P2wpkh([u8; 20]),
+    /// Pay to witness script hash (BIP 141).
     P2wsh([u8; 32]),
-    /// The x-only output key (BIP 341). Always a point on the curve, because nobody could spend
-    /// from anything else.
+    /// Pay to Taproot, with the x-only output key (BIP 341). Always a point on the curve, because
+    /// any other value is unspendable.
     P2tr([u8; 32]),
 }
 
 impl Destination {
-    /// The Taproot output that `key` can spend by key path, without scripts (BIP 86). `key` is the
-    /// internal key, and the output key its BIP 341 tweak.
+    /// Returns the key-path-only Taproot output (BIP 86) for the compressed internal key `key`. The
+    /// output key is its BIP 341 tweak.
     pub fn p2tr(key: &[u8; 33]) -> Result<Self, KeyError> {
         Ok(Self::p2tr_internal(internal_key(key)?))
     }
@@ -52,9 +57,9 @@ impl Destination {
         Self::P2tr(output_key)
     }
 
-    /// Recognizes a standard script. `None` for every other one.
+    /// Recognizes a standard script. Returns `None` for any other.
     pub fn from_script(script: &Script) -> Option<Self> {
-        // The numbers are the opcodes that `script` writes, and the lengths of the hashes.
+        // The literals are the opcodes that `script` emits, and the push lengths.
         let destination = match script.as_bytes() {
             [0x76, 0xa9, 20, hash @ .., 0x88, 0xac] => Self::P2pkh(hash.try_into().ok()?),
             [0xa9, 20, hash @ .., 0x87] => Self::P2sh(hash.try_into().ok()?),
@@ -64,10 +69,11 @@ impl Destination {
             [0x51, 32, program @ ..] => Self::p2tr_output(program)?,
             _ => return None,
         };
-        // Protects against mistakes in the patterns above.
+        // The round trip guards against mistakes in the patterns above.
         (destination.script().as_script() == script).then_some(destination)
     }
 
+    /// Returns the output script (`scriptPubKey`).
     pub fn script(&self) -> ScriptBuf {
         match *self {
             Self::P2pkh(hash) => ScriptBuf::new_p2pkh(&PubkeyHash::from_byte_array(hash)),
@@ -85,7 +91,8 @@ impl Destination {
         }
     }
 
-    /// The address on `chain`.
+    /// Returns the canonical address on `chain`. Fails if the chain doesn't support this script
+    /// type.
     pub fn address(&self, chain: &Chain) -> Result<Address, AddressError> {
         if chain.cash {
             return cash::address(chain, self);
@@ -101,8 +108,8 @@ impl Destination {
         Ok(text.parse()?)
     }
 
-    /// The outputs that the same key can spend. A key hash is also a witness program, alone and in a
-    /// script hash (BIP 141, "P2WPKH nested in BIP16 P2SH").
+    /// Returns all output types that the same key or script can spend, including this one. A key
+    /// hash is also a witness program, both native and nested in P2SH (BIP 141).
     pub(crate) fn siblings(self) -> Vec<Self> {
         let nested = |program: &Self| {
             Self::P2sh(ScriptHash::hash(program.script().as_bytes()).to_byte_array())
@@ -117,9 +124,9 @@ impl Destination {
         }
     }
 
-    /// Reads an address of `chain`. BIP 173 also allows upper case, which QR codes use.
+    /// Parses an address of `chain`. Also accepts all uppercase, which BIP 173 allows for QR codes.
     pub fn parse(chain: &Chain, text: &str) -> Result<Self, AddressError> {
-        // Decoding base58 takes quadratic time, so long texts are refused first. Our addresses have at
+        // Base58 decoding takes quadratic time, so reject long input first. Our addresses have at
         // most 73 characters.
         let is_allowed = |b: u8| b.is_ascii_alphanumeric() || (chain.cash && b == b':');
         if text.len() > 100 || !text.bytes().all(is_allowed) {
@@ -132,7 +139,8 @@ impl Destination {
             Some(hrp) => Err(wrong_network(chain, format!("{hrp}1…"))),
             None if !chain.cash => Self::parse_base58(chain, text),
             None => match Self::parse_base58(chain, text) {
-                // Some wallets still write Bitcoin's spelling, so the network is ambiguous.
+                // Some Bitcoin Cash wallets still use Bitcoin's base58 format, which leaves the
+                // network ambiguous.
                 Ok(legacy) => {
                     let right = legacy.address(chain)?;
                     Err(AddressError::LegacySpelling { network: chain.network, right })
@@ -158,7 +166,7 @@ impl Destination {
             (0 | 1, _) => {}
             (version, _) => return Err(AddressError::WitnessVersion { version }),
         }
-        // Checks the padding and the program's length too.
+        // Also validates the padding and the program's length.
         let (_, _, program) = segwit::decode(lower).map_err(|_| AddressError::Program)?;
         match (version, program.len()) {
             (0, 20) => program.try_into().map(Self::P2wpkh).map_err(|_| AddressError::Program),
@@ -200,19 +208,19 @@ impl Destination {
         XOnlyPublicKey::from_slice(program).ok().map(|key| Self::P2tr(key.serialize()))
     }
 
-    /// The key that must verify a Taproot signature. `None` for other outputs.
+    /// Returns the key against which a Taproot signature is verified. `None` for other outputs.
     pub(crate) fn output_key(&self) -> Option<XOnlyPublicKey> {
         let Self::P2tr(key) = self else { return None };
         XOnlyPublicKey::from_slice(key).ok()
     }
 }
 
-/// The address that an output script pays. `None` for non-standard scripts.
+/// Returns the address that an output script pays, or `None` if the script is nonstandard.
 pub fn address_of_script(chain: &Chain, script: &[u8]) -> Option<Address> {
     Destination::from_output_script(script)?.address(chain).ok()
 }
 
-/// The x-only form of a compressed key (BIP 340).
+/// Converts a compressed public key to its x-only form (BIP 340).
 pub(crate) fn internal_key(key: &[u8; 33]) -> Result<XOnlyPublicKey, KeyError> {
     let key = PublicKey::from_slice(key).map_err(|_| KeyError)?;
     let (x_only_key, _parity) = key.x_only_public_key();

@@ -1,5 +1,7 @@
-//! Builds the unsigned transaction of an [`Intent`] and a [`CoinSelection`], which has chosen the UTXOs, the
-//! change and the fee.
+//! Builds the unsigned transaction (a PSBT) of a single-key or threshold wallet during planning.
+//!
+//! The [`Intent`] describes the payment, and the [`CoinSelection`] has already fixed the inputs,
+//! the change and the fee. Multisig wallets and fee bumps reuse the lower-level functions here.
 
 use super::{
     Chain, CoinSelection, DecodeError, Destination, SpendCondition, UnsignedTx,
@@ -17,33 +19,46 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
+/// Why a transaction could not be built.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BuildError {
+    /// The intent is for a different network than the chain.
     #[error("the intent is for {actual}; expected {expected}")]
     Network { actual: Network, expected: Network },
+    /// The destination is not a valid address on this chain.
     #[error("the destination: {0}")]
     Destination(#[from] AddressError),
-    /// The amount includes the fee, and nothing would be left.
+    /// The fee is subtracted from the amount, and nothing would remain.
     #[error(transparent)]
     Refused(#[from] Refusal),
+    /// No key is known for the wallet's address at `path`.
     #[error("the wallet has no key for its address {path}")]
     NoKey { path: AddressPath },
+    /// One of the wallet's public keys is invalid.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The plan belongs to another transfer.
+    /// The inputs don't equal the outputs plus the fee, so the coin selection belongs to another
+    /// transfer.
     #[error("the plan's UTXOs don't add up to the amount, the change and the fee")]
     Unbalanced,
+    /// A UTXO's outpoint is malformed.
     #[error("{outpoint} is not an outpoint: expected `<64 hex digits>:<number>`")]
     OutPoint { outpoint: OutPoint },
+    /// An amount is too large for the network.
     #[error("an amount is above the total supply of the network")]
     OutOfRange,
+    /// The built transaction failed validation.
     #[error("the built transaction is invalid: {0}")]
     Malformed(#[from] DecodeError),
+    /// The built multisig PSBT failed validation.
     #[error("the built transaction is invalid: {0}")]
     Unreadable(#[from] ReadError),
-    /// P2WSH signers need the whole transaction to verify the amount.
+    /// A UTXO's previous transaction is missing or doesn't match. P2WSH signers need it to verify
+    /// the amount.
     #[error("the transaction that created the UTXO {utxo} is missing, or another one was given")]
     NoPrevious { utxo: OutPoint },
+    /// The multisig PSBT, at `actual` bytes, is too large for the event log.
     #[error(
         "{utxos} UTXOs have {actual} bytes with the transactions that created them; the log has room for \
          {MAX_LOGGED_BYTES} for each transaction: spend fewer UTXOs at a time"
@@ -51,8 +66,11 @@ pub enum BuildError {
     TooLarge { utxos: usize, actual: usize },
 }
 
-/// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
-/// outputs in the order of BIP 69. `key_of` returns the key of each of the wallet's addresses.
+/// Builds an unsigned payment: version 2, no lock time, signaling RBF (BIP 125), with inputs and
+/// outputs in BIP 69 order.
+///
+/// `change` is the path of the change address, and `key_of` returns the key of each of the wallet's
+/// addresses.
 pub fn build<K: Into<SpendCondition>>(
     chain: &'static Chain,
     intent: &Intent,
@@ -64,7 +82,7 @@ pub fn build<K: Into<SpendCondition>>(
     build_with(chain, &plan.inputs, payment_outputs(chain, intent, plan, change)?, &key_of)
 }
 
-/// Like [`build`], with an output for each member of a batch.
+/// Like [`build`], but with one output for each withdrawal in a batch.
 pub fn build_batch<K: Into<SpendCondition>>(
     chain: &'static Chain,
     withdrawals: &[BatchWithdrawal],
@@ -84,7 +102,8 @@ pub fn build_batch<K: Into<SpendCondition>>(
     if unsigned.fee()? == plan.fee { Ok(unsigned) } else { Err(BuildError::Unbalanced) }
 }
 
-/// The outputs of a payment. `change` returns the script of the wallet's change address.
+/// Returns a payment's outputs, after checking that they balance with the inputs and the fee.
+/// `change` returns the script of the wallet's change address.
 pub(super) fn payment_outputs(
     chain: &Chain,
     intent: &Intent,
@@ -108,24 +127,25 @@ pub(super) fn payment_outputs(
     }
 }
 
-/// `None` on overflow.
+/// Sums the UTXOs' amounts. `None` on overflow.
 pub(super) fn total(utxos: &[Utxo]) -> Option<Amount> {
     utxos.iter().try_fold(Amount::ZERO, |sum, utxo| sum.checked_add(utxo.amount))
 }
 
-/// The transaction that spends these UTXOs, and the UTXOs in the order of its inputs.
+/// Builds a transaction in BIP 69 order. Also returns the UTXOs in the order of its inputs.
 pub(super) fn transaction(
     utxos: &[Utxo],
     mut output: Vec<TxOut>,
 ) -> Result<(Transaction, Vec<Utxo>), BuildError> {
     sort_outputs(&mut output);
     let mut utxos = utxos.to_vec();
-    // The order of BIP 69: by the transaction id as text, then by output number.
+    // BIP 69 order: by the txid's hex string, then by output index.
     utxos.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
     let input = utxos.iter().map(|utxo| input(&utxo.outpoint)).collect::<Result<_, _>>()?;
     Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, utxos))
 }
 
+/// Returns the spend condition of the wallet's address at `path`.
 pub(super) fn lock<K: Into<SpendCondition>>(
     key_of: &impl Fn(AddressPath) -> Option<K>,
     path: AddressPath,
@@ -133,7 +153,7 @@ pub(super) fn lock<K: Into<SpendCondition>>(
     key_of(path).map(Into::into).ok_or(BuildError::NoKey { path })
 }
 
-/// Builds the transaction that spends these UTXOs and has these outputs.
+/// Builds and validates the PSBT that spends `utxos` to `outputs`.
 pub(super) fn build_with<K: Into<SpendCondition>>(
     chain: &'static Chain,
     utxos: &[Utxo],
@@ -150,13 +170,13 @@ pub(super) fn build_with<K: Into<SpendCondition>>(
     Ok(UnsignedTx::validated(chain, psbt)?)
 }
 
-/// Returns a PSBT without any fields. Fails if an input is signed already.
+/// Wraps a transaction in a PSBT without any other fields. Fails if an input is already signed.
 pub(super) fn empty_psbt(transaction: Transaction) -> Result<Psbt, DecodeError> {
     Psbt::from_unsigned_tx(transaction)
         .map_err(|error| DecodeError::NotAPsbt { reason: error.to_string() })
 }
 
-/// Sorts as BIP 69 says.
+/// Sorts outputs in BIP 69 order: by amount, then by script.
 pub(super) fn sort_outputs(outputs: &mut [TxOut]) {
     outputs.sort_by(|a, b| a.value.cmp(&b.value).then(a.script_pubkey.cmp(&b.script_pubkey)));
 }

@@ -1,11 +1,12 @@
-//! The differences between Bitcoin Cash and Bitcoin: addresses, and the messages that keys sign. Clients' wallets sign
-//! messages like these on other networks, too.
+//! Where Bitcoin Cash differs from Bitcoin: cashaddr addresses, signature hashes and input scripts.
+//! Also has legacy message signing (BIP 137), which clients' wallets use on the other networks too.
 //!
-//! Wallets have P2PKH addresses. A key without children, such as an HSM's, has P2SH addresses, each
-//! with its own script.
+//! Wallets use P2PKH addresses. A key that can't derive children, such as an HSM key, uses P2SH
+//! addresses instead, each with a redeem script that embeds the address's path.
 //!
-//! A transaction's id depends on its signatures. Nodes replace no transaction, and miners look at
-//! each transaction's own fee, so a payment can only be canceled, not bumped.
+//! There is no segwit, so a txid depends on the signatures. There is no RBF either, and miners
+//! consider only each transaction's own fee, which rules out CPFP. A payment can therefore be
+//! canceled, but not fee-bumped.
 
 use super::{
     Chain, DecodeError, Destination, SECP, SpendCondition, UnsignedTx, WeightUnits,
@@ -31,7 +32,7 @@ use bitcoin::{
 };
 use strongroom_domain::{Address, AddressPath};
 
-/// The parameters of the addresses' checksum (cashaddr specification, "Checksum").
+/// The checksum parameters from the cashaddr specification ("Checksum").
 enum CashAddr {}
 
 impl Checksum for CashAddr {
@@ -43,14 +44,15 @@ impl Checksum for CashAddr {
     const TARGET_RESIDUE: u64 = 1;
 }
 
-/// An address's first byte says what it contains the hash of, and the hash's length ("Type byte").
+// An address's first byte encodes the type and length of its hash ("Type byte").
 const KEY_HASH: u8 = 0;
 const SCRIPT_HASH: u8 = 8;
 const SCRIPT_HASH_32: u8 = 11;
-/// Added to the first byte by payees who also take CashTokens (CHIP-2022-02).
+/// The flag in the first byte that marks a token-aware address, which also accepts CashTokens
+/// (CHIP-2022-02).
 const TAKES_TOKENS: u8 = 16;
 
-/// The address of a destination. Fails for segwit, which Bitcoin Cash lacks.
+/// Encodes a destination as a cashaddr address. Fails for segwit outputs, which Bitcoin Cash lacks.
 pub(super) fn address(chain: &Chain, destination: &Destination) -> Result<Address, AddressError> {
     let (kind, hash) = match destination {
         Destination::P2pkh(hash) => (KEY_HASH, hash.as_slice()),
@@ -64,7 +66,7 @@ pub(super) fn address(chain: &Chain, destination: &Destination) -> Result<Addres
 }
 
 fn encode_address(chain: &Chain, bytes: &[u8]) -> String {
-    // The checksum covers the last five bits of each letter of the prefix, and a zero for the colon.
+    // The checksum covers the low five bits of each prefix character, and a zero for the colon.
     let prefix = chain.hrp.bytes().chain([0]);
     let prefix = prefix.filter_map(|letter| Fe32::try_from(letter & 0x1f).ok());
     let letters = prefix.chain(bytes.iter().copied().bytes_to_fes());
@@ -72,7 +74,8 @@ fn encode_address(chain: &Chain, bytes: &[u8]) -> String {
     format!("{}:{}", chain.hrp, digits.map(Fe32::to_char).collect::<String>())
 }
 
-/// Reads an address in lower or upper case. The prefix is optional, because the checksum covers it.
+/// Parses a cashaddr address in lowercase or uppercase. The prefix is optional, because the
+/// checksum covers it.
 pub(super) fn parse(chain: &Chain, text: &str) -> Result<Destination, AddressError> {
     let refuse = || AddressError::NotAnAddress { network: chain.network };
     let lower = text.to_ascii_lowercase();
@@ -88,7 +91,7 @@ pub(super) fn parse(chain: &Chain, text: &str) -> Result<Destination, AddressErr
     let payload = digits.chars().take(length).map(Fe32::from_char).collect::<Result<Vec<_>, _>>();
     let payload = payload.map_err(|_| refuse())?;
     let bytes: Vec<u8> = payload.into_iter().fes_to_bytes().collect();
-    // The comparison also finds leftover bits at the end.
+    // Re-encoding verifies the checksum, and also catches invalid trailing bits.
     if encode_address(chain, &bytes) != format!("{}:{digits}", chain.hrp) {
         return Err(AddressError::Checksum);
     }
@@ -107,28 +110,29 @@ pub(super) fn parse(chain: &Chain, text: &str) -> Result<Destination, AddressErr
     }
 }
 
-/// The maximum weight of an input that spends a P2PKH output: outpoint 36, length 1, sequence 4; a
-/// signature of 72 bytes and a key of 33, each with a length byte.
+/// The maximum weight of a P2PKH input: outpoint (36 bytes), script length (1) and sequence (4),
+/// plus a 72-byte signature and a 33-byte key, each with a push opcode.
 pub(super) const KEY_INPUT: WeightUnits = WeightUnits(4 * (41 + 73 + 34));
-/// The maximum weight of an input that reveals a [`script`] instead of a key.
+/// The maximum weight of a P2SH input, which reveals a [`script`] instead of a key.
 pub(super) const SCRIPT_INPUT: WeightUnits = WeightUnits(4 * (41 + 73 + 46));
 
-/// A compressed public key (SEC 1).
+/// The length of a compressed public key (SEC 1).
 const KEY_BYTES: usize = 33;
 
 const OP_DROP: u8 = 0x75;
 const OP_CHECKSIG: u8 = 0xac;
 
-/// The script of an address whose key has other addresses too: `<path> OP_DROP <key> OP_CHECKSIG`.
+/// Returns the redeem script that gives a single key a distinct address for each path:
+/// `<path> OP_DROP <key> OP_CHECKSIG`.
 pub(super) fn script(key: &[u8; 33], path: AddressPath) -> Vec<u8> {
     let branch = path.branch.number().to_be_bytes();
     let index = path.index.to_be_bytes();
-    // 8 and 33 are opcodes that push this number of bytes.
+    // 8 and 33 are the opcodes that push that many bytes.
     let parts: [&[u8]; 6] = [&[8], &branch, &index, &[OP_DROP, 33], key, &[OP_CHECKSIG]];
     parts.concat()
 }
 
-/// The output that an input spends if it reveals these bytes, which are a key or a [`script`].
+/// Returns the output that an input spends, given the key or redeem [`script`] that it reveals.
 pub(super) fn destination(revealed: &[u8]) -> Option<Destination> {
     let hash = hash160::Hash::hash(revealed).to_byte_array();
     let is_key = revealed.len() == KEY_BYTES;
@@ -136,7 +140,7 @@ pub(super) fn destination(revealed: &[u8]) -> Option<Destination> {
         .map(|_| if is_key { Destination::P2pkh(hash) } else { Destination::P2sh(hash) })
 }
 
-/// The key in the bytes that an input reveals, which are a key or a [`script`].
+/// Extracts the public key from what an input reveals: a key or a redeem [`script`].
 fn revealed_key(revealed: &[u8]) -> Option<[u8; 33]> {
     if let [8, _, _, _, _, _, _, _, _, OP_DROP, 33, key @ .., OP_CHECKSIG] = revealed {
         return key.try_into().ok();
@@ -144,7 +148,8 @@ fn revealed_key(revealed: &[u8]) -> Option<[u8; 33]> {
     revealed.try_into().ok()
 }
 
-/// The key or [`script`] that one of our inputs reveals. `None` if the PSBT doesn't have our form.
+/// Returns the key or redeem [`script`] that an input reveals. Our PSBTs store it as the input's
+/// only HASH160 preimage; otherwise this returns `None`.
 pub(super) fn revealed(fields: &psbt::Input) -> Option<&[u8]> {
     let mut preimages = fields.hash160_preimages.values();
     let only = preimages.next().filter(|_| preimages.next().is_none())?;
@@ -155,12 +160,12 @@ pub(super) fn input_weight(fields: &psbt::Input) -> Option<WeightUnits> {
     Some(if revealed(fields)?.len() == KEY_BYTES { KEY_INPUT } else { SCRIPT_INPUT })
 }
 
-/// `SIGHASH_ALL | SIGHASH_UTXOS | SIGHASH_FORKID`. FORKID makes a signature invalid on Bitcoin.
-/// UTXOS (CHIP-2022-02) covers all spent outputs, so a signature is invalid if the server lied to
-/// the signer about an amount, or hid that an output carries CashTokens.
+/// `SIGHASH_ALL | SIGHASH_UTXOS | SIGHASH_FORKID`. FORKID prevents replay on Bitcoin. UTXOS
+/// (CHIP-2022-02) commits to all spent outputs, so a signature is invalid if the server lied to the
+/// signer about an amount, or concealed that an output carries CashTokens.
 const HASH_TYPE: u8 = 0x61;
 
-/// The hash that each input's key signs.
+/// Returns the signature hash of each input.
 pub(super) fn digests(unsigned: &UnsignedTx) -> Result<Vec<[u8; 32]>, DecodeError> {
     let spent = unsigned.spent.iter().map(|(utxo, _)| utxo);
     let utxos: Vec<u8> = spent.clone().flat_map(encode::serialize).collect();
@@ -178,8 +183,8 @@ pub(super) fn digests(unsigned: &UnsignedTx) -> Result<Vec<[u8; 32]>, DecodeErro
     spent.zip(&unsigned.psbt.inputs).enumerate().map(digest).collect()
 }
 
-/// The message of BIP 143 for an input, with two changes: the hash of all spent outputs comes
-/// third, and the sighash type at the end is Bitcoin Cash's.
+/// Returns an input's sighash preimage. It is that of BIP 143 with two changes: the hash of all
+/// spent outputs is inserted as the third field, and the final sighash type is [`HASH_TYPE`].
 pub(super) fn message(
     cache: &mut SighashCache<&Transaction>,
     input: usize,
@@ -201,7 +206,7 @@ pub(super) fn message(
     Some(message)
 }
 
-/// The input's script with this signature. `None` if the signature is invalid.
+/// Builds an input's `scriptSig` from a signature. Returns `None` if the signature doesn't verify.
 pub(super) fn unlock(
     fields: &psbt::Input,
     digest: &[u8; 32],
@@ -218,7 +223,7 @@ pub(super) fn unlock(
     Some(ScriptBuf::builder().push_slice(signed).push_slice(revealed).into_script())
 }
 
-/// The signature in an input's script, as `r ‖ s`.
+/// Extracts the signature from an input's `scriptSig`, as `r ‖ s`.
 pub(super) fn signature(script: &Script) -> Option<[u8; 64]> {
     let Some(Ok(Instruction::PushBytes(signed))) = script.instructions().next() else {
         return None;
@@ -228,9 +233,11 @@ pub(super) fn signature(script: &Script) -> Option<[u8; 64]> {
     (*hash_type == HASH_TYPE).then(|| signature.serialize_compact())
 }
 
-/// The address that a signed message of a wallet belongs to. Bitcoin Cash has no BIP 322. Its
-/// wallets verify messages only by the address of a key, which the wallet of a device lacks: each
-/// of its addresses contains a script. So the device's key signs as the address of the key itself.
+/// Returns the address for which a wallet signs messages.
+///
+/// Bitcoin Cash has no BIP 322, and its wallet software verifies messages only against P2PKH
+/// addresses. An HSM wallet has only P2SH addresses, so its key signs for the key's own P2PKH
+/// address.
 pub(super) fn message_address(
     chain: &Chain,
     sender: Sender<'_>,
@@ -241,14 +248,14 @@ pub(super) fn message_address(
     SpendCondition::Key(key).destination(chain).map_err(bad)?.address(chain).map_err(bad)
 }
 
-/// What a key signs for a text, as `signmessage` of nodes does. Transactions begin with their
-/// version, which is 1 or 2, and this begins with the byte 24.
+/// Returns the hash that is signed for a message, as in the `signmessage` RPC. It can't double as a
+/// transaction's: that preimage starts with the version, 1 or 2, and this one with the byte 24.
 pub(super) fn message_hash(text: &str) -> [u8; 32] {
     signed_msg_hash(text).to_byte_array()
 }
 
-/// The four forms that a signature can have. Each begins with another number, from which software
-/// recovers the key, and only one gives the right key.
+/// Returns the signature's base64 encoding with each of the four recovery IDs. Only one of them
+/// recovers the right key.
 pub(super) fn message_signatures(signature: &[u8; 64]) -> Vec<String> {
     let form = |number| {
         let number = RecoveryId::from_i32(number).ok()?;
@@ -258,14 +265,16 @@ pub(super) fn message_signatures(signature: &[u8; 64]) -> Vec<String> {
     (0..4).filter_map(form).collect()
 }
 
-/// The hash that Litecoin's wallets sign for a text. They put another prefix before it than Bitcoin's.
+/// Returns the message hash that Litecoin wallets sign, which has a different prefix than
+/// Bitcoin's.
 fn litecoin_hash(text: &str) -> sha256d::Hash {
     let parts =
         ["Litecoin Signed Message:\n", text].map(|part| encode::serialize(&part.to_owned()));
     sha256d::Hash::hash(&parts.concat())
 }
 
-/// Checks a signature as wallets write it for the address of a key (BIP 137), on any network.
+/// Verifies a BIP 137 message signature for a P2PKH or P2WPKH address, on any network of this
+/// family.
 pub(super) fn verifies_message(
     chain: &Chain,
     address: &Address,

@@ -1,5 +1,7 @@
-//! Reads what an unsigned transaction does, as signers do before they sign it. Refuses it if an
-//! input isn't on an address of the wallet, or an output has no address.
+//! Decodes an unsigned transaction into its payments, fee and signature hashes, so that signers can
+//! check it before they sign.
+//!
+//! Decoding fails if an input doesn't belong to the wallet, or an output has no address.
 
 use super::{Chain, DecodeError, Destination, Ownership, UnsignedTx, multisig};
 use crate::{DecodedTx, Payment, SigningPayload};
@@ -11,8 +13,8 @@ use strongroom_domain::{
 };
 
 impl UnsignedTx {
-    /// Returns what the transaction does. `owns` tells the wallet's addresses, to which all inputs
-    /// must belong.
+    /// Returns the transaction's effects. `owns` recognizes the wallet's addresses, to which all
+    /// inputs must belong.
     pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<DecodedTx, DecodeError> {
         let sign = self.paths(owns)?.into_iter().zip(self.digests()?);
         let (payments, change) = outputs(self.chain, &self.psbt.unsigned_tx, owns)?;
@@ -21,8 +23,8 @@ impl UnsignedTx {
             payments,
             cost: self.fee()?,
             takes: takes(self.spends(), self.spent.iter().map(|(utxo, _)| utxo)),
-            // On Bitcoin Cash, signatures change the id. So before signing, the change has no outpoint
-            // that a child could spend.
+            // On Bitcoin Cash the txid depends on the signatures, so before signing, the change has
+            // no outpoint for a child to spend.
             change: if has_final_id { change } else { BTreeMap::new() },
             sign: sign.map(|(path, hash)| SigningPayload::from_hash(Some(path), hash)).collect(),
             id: has_final_id.then(|| self.id()),
@@ -30,12 +32,13 @@ impl UnsignedTx {
         })
     }
 
-    /// The inputs' sum less the outputs' sum.
+    /// Returns the fee: the sum of the inputs minus the sum of the outputs.
     pub fn fee(&self) -> Result<Amount, DecodeError> {
         fee(self.spent.iter().map(|(utxo, _)| utxo), &self.psbt.unsigned_tx)
     }
 
-    /// The path of the wallet's address that each input spends from.
+    /// Returns the derivation path of the address that each input spends from. Fails if one isn't
+    /// the wallet's.
     pub(super) fn paths(&self, owns: Ownership<'_>) -> Result<Vec<AddressPath>, DecodeError> {
         let path = |(input, (_, address)): (usize, &(_, Destination))| {
             let address = address.address(self.chain).ok();
@@ -46,7 +49,7 @@ impl UnsignedTx {
 }
 
 impl multisig::UnsignedTx {
-    /// Does the same as [`UnsignedTx::decode`].
+    /// The multisig counterpart of [`UnsignedTx::decode`].
     pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<DecodedTx, DecodeError> {
         let sign = self.signing_payloads(owns)?;
         let (payments, _) = outputs(self.chain(), self.transaction(), owns)?;
@@ -56,12 +59,14 @@ impl multisig::UnsignedTx {
             takes: takes(self.spends(), self.utxos_spent()),
             sign,
             id: Some(self.id()),
-            // It lists no change, because multisig transactions have no CPFP children (docs/decisions/0039).
+            // No change is listed, because multisig transactions have no CPFP children
+            // (docs/decisions/0039).
             ..DecodedTx::default()
         })
     }
 }
 
+/// Pairs each spent outpoint with its amount.
 fn takes<'a>(
     spends: impl Iterator<Item = OutPoint>,
     utxos: impl Iterator<Item = &'a TxOut>,
@@ -69,8 +74,8 @@ fn takes<'a>(
     spends.map(ConflictKey::Output).zip(utxos.map(amount)).collect()
 }
 
-/// Returns the payments, and the one output that may return to the wallet's change address. An
-/// output to a deposit address of the wallet counts as a payment.
+/// Splits the outputs into payments and at most one change output. An output to one of the wallet's
+/// own deposit addresses counts as a payment.
 fn outputs(
     chain: &Chain,
     transaction: &Transaction,
@@ -104,7 +109,8 @@ fn amount(output: &TxOut) -> Amount {
     Amount::new(output.value.to_sat().into())
 }
 
-/// The sum of the spent outputs less that of the new ones.
+/// Returns the sum of the spent outputs minus the sum of the transaction's outputs. Fails if that
+/// is negative.
 pub(super) fn fee<'a>(
     spent: impl Iterator<Item = &'a TxOut>,
     transaction: &Transaction,

@@ -1,5 +1,8 @@
-//! Signed messages (BIP 322, "Simple"). The key signs a transaction that contains the text, and
-//! that no chain accepts. `cash.rs` has the form of Bitcoin Cash.
+//! Message signing and verification for the Bitcoin family, which prove control of an address.
+//!
+//! Uses the "Simple" format of BIP 322: the key signs a virtual transaction that commits to the
+//! message and is invalid on every chain. Bitcoin Cash uses the legacy format (BIP 137) in
+//! `cash.rs`, which is also accepted for verification on the other networks.
 
 use super::{Bitcoin, Chain, Destination, SECP, cash, multisig};
 use crate::{
@@ -20,11 +23,11 @@ use miniscript::{Interpreter, interpreter::KeySigPair};
 use std::slice;
 use strongroom_domain::{Address, Digest, Network, key::KeyScheme};
 
-/// Stands before a signature of the form "Simple".
+/// The prefix of a BIP 322 "Simple" signature.
 const SIMPLE_PREFIX: &str = "smp";
 
-/// More characters than the signatures of a multisig wallet with ten cosigners need. Limits the
-/// scripts that are interpreted.
+/// The maximum length of an encoded signature, which bounds the scripts that are interpreted. It
+/// leaves room for a multisig wallet with ten cosigners.
 const MAX_SIGNATURE: usize = 4_000;
 
 impl MessageScheme for Bitcoin {
@@ -61,7 +64,7 @@ impl MessageScheme for Bitcoin {
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
         let Ok(chain) = Chain::for_network(network) else { return false };
         let is_simple = |script| verify_simple(script, text, signature).is_some();
-        // Few wallets of clients know BIP 322, so the older form (BIP 137) is valid too.
+        // Few clients' wallets support BIP 322, so the older BIP 137 format is accepted too.
         cash::verifies_message(chain, address, text, signature)
             || (!chain.cash && script(chain, address).is_ok_and(is_simple))
     }
@@ -75,9 +78,9 @@ fn script(chain: &Chain, address: &Address) -> Result<ScriptBuf, TransactionErro
     Ok(Destination::parse(chain, address.as_str()).map_err(bad)?.script())
 }
 
-/// The transaction that is signed for a text, and the output that it spends: `to_sign` and the
-/// output of `to_spend` (BIP 322, "Full"). No block can contain `to_spend`, because its only input
-/// spends nothing, and it doesn't begin with a block's height as a coinbase must (BIP 34).
+/// Returns BIP 322's `to_sign` transaction for a message, and the output of `to_spend` that it
+/// spends. No block can contain `to_spend`: its only input has a null outpoint, but doesn't start
+/// with the block height as a coinbase must (BIP 34).
 pub(super) fn to_sign(challenge: ScriptBuf, text: &str) -> (Transaction, TxOut) {
     // A tagged hash (BIP 340).
     let tag = Digest::sha256(b"BIP0322-signed-message").0;
@@ -102,6 +105,7 @@ fn transaction(previous_output: OutPoint, script_sig: ScriptBuf, output: TxOut) 
     }
 }
 
+/// Returns the Taproot key-path signature hash of `to_sign`.
 fn key_path_hash(challenge: ScriptBuf, text: &str) -> Result<[u8; 32], TransactionError> {
     let (transaction, spent) = to_sign(challenge, text);
     let prevouts = Prevouts::All(slice::from_ref(&spent));
@@ -110,18 +114,18 @@ fn key_path_hash(challenge: ScriptBuf, text: &str) -> Result<[u8; 32], Transacti
     Ok(hash.map_err(bad)?.to_byte_array())
 }
 
-/// Writes the witness of `to_sign` as a signature.
+/// Encodes the witness of `to_sign` as a "Simple" signature.
 pub(super) fn encode_witness(witness: &Witness) -> String {
     format!("{SIMPLE_PREFIX}{}", BASE64_STANDARD.encode(encode::serialize(witness)))
 }
 
-/// `None` unless the signature is a witness with which `to_sign` may spend the output with this
-/// script.
+/// Verifies a "Simple" signature. Returns `Some` only if it is a witness with which `to_sign` can
+/// spend the script `challenge`.
 fn verify_simple(challenge: ScriptBuf, text: &str, signature: &str) -> Option<()> {
     if signature.len() > MAX_SIGNATURE {
         return None;
     }
-    // Software from before version 1 of the BIP writes no prefix, so a signature may lack it.
+    // Software that predates version 1 of the BIP omits the prefix.
     let encoded = signature.strip_prefix(SIMPLE_PREFIX).unwrap_or(signature);
     let witness: Witness = encode::deserialize(&BASE64_STANDARD.decode(encoded).ok()?).ok()?;
     let (transaction, spent) = to_sign(challenge, text);

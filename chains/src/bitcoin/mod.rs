@@ -1,5 +1,8 @@
-//! Bitcoin's family: Bitcoin and Litecoin with Taproot key-path wallets (BIP 86) and multisig
-//! wallets (`multisig/`), and Bitcoin Cash (`cash.rs`).
+//! The Bitcoin chain family: address handling, and building, checking and assembling transactions.
+//!
+//! Bitcoin and Litecoin support Taproot key-path wallets (BIP 86) and [`multisig`] wallets. The
+//! differences of Bitcoin Cash are in `cash.rs`. The server and signers reach most of this through
+//! [`Bitcoin`], the [`ChainFamily`] implementation.
 //!
 //! A payment takes these steps: [`select`] UTXOs, [`build`] an [`UnsignedTx`] (both in
 //! [`Planner::plan`](crate::Planner::plan)), [`check`](crate::check()) what it does, sign it, and
@@ -47,10 +50,11 @@ use strongroom_domain::{
     wallet::Utxo,
 };
 
-/// Returns the path of an address of the wallet, and `None` for other addresses.
+/// A lookup that returns the derivation path of one of the wallet's addresses, or `None` for a
+/// foreign address.
 pub type Ownership<'a> = &'a dyn Fn(&Address) -> Option<AddressPath>;
 
-/// Bitcoin, Litecoin, Bitcoin Cash and their testnets.
+/// The [`ChainFamily`] of Bitcoin, Litecoin, Bitcoin Cash and their testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Bitcoin;
 
@@ -77,7 +81,7 @@ impl ChainFamily for Bitcoin {
             return Vec::new();
         };
         let siblings = if *kind == chain.key_kind { destination.siblings() } else { Vec::new() };
-        // Leaves out segwit addresses on Bitcoin Cash, which has none.
+        // Skips segwit addresses on Bitcoin Cash, which has none.
         siblings.iter().filter_map(|sibling| sibling.address(chain).ok()).collect()
     }
 
@@ -101,7 +105,7 @@ impl ChainFamily for Bitcoin {
     }
 
     fn coin_type(&self, network: Network) -> u32 {
-        // Testnets have 1.
+        // All testnets use coin type 1 (SLIP 44).
         Chain::for_network(network).map_or(1, |chain| chain.coin_type)
     }
 
@@ -174,13 +178,14 @@ impl ChainFamily for Bitcoin {
     }
 }
 
-/// An unsigned transaction of a wallet with one key, or of a multisig wallet.
+/// An unsigned transaction of a single-key or threshold wallet (`OneKey`), or of a multisig wallet
+/// (`Cosigners`).
 enum AnyUnsignedTx {
     OneKey(UnsignedTx),
     Cosigners(multisig::UnsignedTx),
 }
 
-/// Reads an unsigned transaction in the form of this key's wallets.
+/// Parses an unsigned transaction in the format for the sender's key scheme.
 fn parse_unsigned(
     Sender { network, key, .. }: Sender<'_>,
     unsigned: &Bytes,

@@ -1,39 +1,44 @@
-//! The constants of each network in Bitcoin's family.
+//! Network parameters for Bitcoin, Litecoin, Bitcoin Cash and their regtest networks.
+//!
+//! These networks share all code in the `bitcoin` module, which takes a [`Chain`] wherever they
+//! differ.
 
 use crate::TransactionError;
 use bitcoin::NetworkKind;
 use strongroom_domain::Network;
 
-/// The constants of a network.
+/// The address, relay and consensus parameters of a Bitcoin-family network.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Chain {
+    /// The network that these parameters describe.
     pub network: Network,
-    /// Whether the network has the rules of Bitcoin Cash (`cash.rs`).
+    /// Whether the network follows Bitcoin Cash rules (see `cash.rs`).
     pub cash: bool,
-    /// The prefix of addresses: BIP 173's human-readable part, or cashaddr's prefix.
+    /// The address prefix: the BIP 173 human-readable part, or the cashaddr prefix.
     pub hrp: &'static str,
     /// Version byte of P2PKH addresses (base58check).
     pub p2pkh: u8,
     /// Version byte of P2SH addresses (base58check).
     pub p2sh: u8,
-    /// The old version byte of P2SH addresses. It is also Bitcoin's, so such an address is refused,
-    /// with its new spelling in the error.
+    /// The deprecated P2SH version byte. It collides with Bitcoin's, so such addresses are rejected
+    /// with an error that gives the modern encoding.
     pub p2sh_legacy: Option<u8>,
     /// An output is dust if spending it at this rate would cost more than its amount.
     pub dust_rate: SatPerKvb,
-    /// The lowest fee rate that nodes relay, and by which a replacement must increase the fee (BIP
-    /// 125, rule 4).
+    /// The minimum relay fee rate. A replacement must also raise the fee by this rate (BIP 125,
+    /// rule 4).
     pub relay_rate: SatPerKvb,
     /// The total supply in base units: Bitcoin Core's `MAX_MONEY`.
     pub max_money: u64,
-    /// For derivation paths (SLIP-44). Testnets share 1.
+    /// The SLIP-44 coin type for derivation paths. All testnets use 1.
     pub coin_type: u32,
-    /// The form of extended keys that wallets import: `xpub` on mainnets, `tpub` on others.
-    /// Litecoin Core uses Bitcoin's.
+    /// The extended key format that wallets import: `xpub` on mainnets, `tpub` elsewhere. Litecoin
+    /// Core uses Bitcoin's formats.
     pub key_kind: NetworkKind,
-    /// The hash of block 0 as nodes print it, which shows whether a node belongs to this network.
+    /// The genesis block's hash as nodes print it, used to verify that a node is on this network.
     pub genesis: &'static str,
-    /// Height and hash of a later block that other networks with the same block 0 don't have.
+    /// The height and hash of a block that distinguishes this network from forks with the same
+    /// genesis block.
     pub split: Option<(u64, &'static str)>,
 }
 
@@ -99,8 +104,8 @@ const LITECOIN_REGTEST: Chain = Chain {
     ..LITECOIN
 };
 
-/// Bitcoin Cash Node 28. The block is the first that eCash, the last network to split off, doesn't
-/// have.
+/// Parameters of Bitcoin Cash Node 28. `split` is the first block not shared with eCash, the most
+/// recent fork.
 const BITCOIN_CASH: Chain = Chain {
     network: Network::BITCOIN_CASH,
     cash: true,
@@ -114,6 +119,7 @@ const BITCOIN_CASH_REGTEST: Chain =
     Chain { network: Network::BITCOIN_CASH_REGTEST, cash: true, hrp: "bchreg", ..BITCOIN_REGTEST };
 
 impl Chain {
+    /// Every supported network in the Bitcoin family.
     pub const ALL: [&'static Self; 6] = [
         &BITCOIN,
         &BITCOIN_REGTEST,
@@ -123,7 +129,7 @@ impl Chain {
         &BITCOIN_CASH_REGTEST,
     ];
 
-    /// The constants of `network`, if it belongs to Bitcoin's family.
+    /// Returns the parameters of `network`, or an error if it is not in the Bitcoin family.
     pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
         chain.ok_or_else(|| {

@@ -1,7 +1,9 @@
-//! Plans the transactions of wallets with UTXOs. `plan` selects UTXOs and a fee for a payment.
-//! The log reserves these UTXOs, and refuses the plan if another transfer has taken them in the
-//! meantime. If the chain doesn't take the payment, `replace` plans a replacement, a cancellation or
-//! a child.
+//! Transaction planning for the Bitcoin family: the server's [`Planner`] implementation.
+//!
+//! An *attempt* is one candidate transaction for a transfer. `plan` runs coin selection for the
+//! first attempt. The event log then reserves the selected UTXOs, and rejects the plan if another
+//! transfer took them in the meantime. If the payment doesn't confirm, `replace` plans a fee bump
+//! (RBF, BIP 125), a cancellation or a CPFP child.
 
 use super::{
     Bitcoin, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT, Ownership,
@@ -22,20 +24,23 @@ use strongroom_domain::{
     wallet::Tier,
 };
 
-/// Fee rates in base units per 1000 virtual bytes.
+/// Current fee rates, in base units per 1000 virtual bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BitcoinTxParams {
-    /// For a confirmation soon. Never below `floor_per_kvb`.
+    /// The estimated rate for prompt confirmation. Never below `floor_per_kvb`.
     pub per_kvb: u64,
-    /// The lowest rate that the node relays now.
+    /// The lowest rate that the node currently relays.
     pub floor_per_kvb: u64,
 }
 
-/// Each wallet has only one change address. A new one for each transfer would add an entry to the
-/// log, and hide little, because transfers join the wallet's UTXOs anyway.
+/// The path of a wallet's only change address.
+///
+/// A fresh address per transfer would cost an extra log entry and gain little privacy, because
+/// transfers link the wallet's UTXOs anyway.
 pub const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 
+/// Returns a function that derives the spend condition of `key`'s address at a path.
 fn key_of(
     chain: &'static Chain,
     key: &ActiveKey,
@@ -43,7 +48,8 @@ fn key_of(
     move |path| SpendCondition::at(chain, key.plan.protocol, key.public_key.as_slice(), path).ok()
 }
 
-/// The weight of an input of a wallet with this key. `None` if the key can't have a wallet.
+/// Returns the weight of one input signed by `key`, or `None` if such a key can't back a wallet in
+/// this family.
 fn input_weight(key: &ActiveKey) -> Option<WeightUnits> {
     match key.plan.protocol {
         Protocol::FrostSecp256k1Tr => Some(KEY_PATH_INPUT),
@@ -61,11 +67,11 @@ fn input_weight(key: &ActiveKey) -> Option<WeightUnits> {
     }
 }
 
-/// A device needs about a quarter of a second for each input, and the server waits for it.
+/// The input limit for HSM keys. An HSM takes about 250 ms per input, while the server waits.
 const MAX_DEVICE_INPUTS: usize = 100;
 
-/// The maximum number of inputs that signers can sign together. For Taproot keys, the relay limit
-/// is lower.
+/// Returns the maximum number of inputs that signers can sign at once. Taproot keys are bounded
+/// only by the relay size limit.
 fn max_inputs(key: &ActiveKey) -> usize {
     if key.plan.protocol == Protocol::Dkls23Secp256k1 {
         let others = usize::from(key.plan.threshold).saturating_sub(1);
@@ -75,7 +81,7 @@ fn max_inputs(key: &ActiveKey) -> usize {
 }
 
 impl Planner for Bitcoin {
-    /// Plans the first attempt of a wallet with a single key.
+    /// Plans the first attempt for a single-key or threshold wallet.
     fn plan(
         &self,
         payer: &Payer,
@@ -86,7 +92,7 @@ impl Planner for Bitcoin {
         let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
         let input_weight = input_weight(&payer.key).ok_or_else(|| {
-            PlanError::impossible("a key of this kind can't have a wallet on this network")
+            PlanError::impossible("this key type is not supported for wallets on this network")
         })?;
         let selected = select_utxos(payer, request, input_weight, tx_params)?;
         let key_of = key_of(chain, &payer.key);
@@ -99,7 +105,7 @@ impl Planner for Bitcoin {
         Ok((PlannedTx { unsigned, fee: selected.fee }, spends(selected)))
     }
 
-    /// Plans a replacement of the earlier attempts, or a child that pays for one of them.
+    /// Plans a fee bump (RBF), a cancellation or a CPFP child.
     fn replace(
         &self,
         context: &WalletContext<'_>,
@@ -111,7 +117,7 @@ impl Planner for Bitcoin {
             Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
         let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
-        // The log's paths are good enough here, because signers derive the addresses again.
+        // The log's paths can be trusted here, because signers rederive the addresses.
         let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
@@ -128,7 +134,7 @@ impl Planner for Bitcoin {
         tx_params: &crate::TxParams,
     ) -> Option<bool> {
         let chain = Chain::for_network(network).ok()?;
-        // Each of the two forms refuses the other.
+        // The single-key and multisig parsers each reject the other's format, so try both.
         let rate = match UnsignedTx::parse(chain, unsigned.as_slice()) {
             Ok(unsigned) => unsigned.rate(),
             Err(_) => multisig::UnsignedTx::parse(chain, unsigned.as_slice()).ok()?.rate(),
@@ -156,16 +162,19 @@ impl Planner for Bitcoin {
     }
 }
 
+/// Returns the UTXOs that the event log must reserve for a selection.
 pub(super) fn spends(selected: CoinSelection) -> Spends {
     Spends::Utxos(selected.inputs.into_iter().map(|utxo| utxo.outpoint).collect())
 }
 
-/// How many times the current fee rate a cold wallet offers, because weeks can pass until all
-/// participants have signed.
+/// The multiple of the market fee rate that a cold wallet pays, because collecting all its
+/// signatures can take weeks.
 const COLD_WALLET_FACTOR: u64 = 3;
 
-/// Selects the UTXOs to spend. `input_weight` is that of one input. If the current fee rate exceeds
-/// the max fee, uses the highest rate within the max fee that nodes still relay.
+/// Runs coin selection for a transfer. `input_weight` is the weight of a single input.
+///
+/// If the fee at the market rate would exceed the max fee, retries at the highest rate that fits,
+/// provided that nodes still relay it.
 pub(super) fn select_utxos(
     payer: &Payer,
     request: &TransferRequest,
@@ -214,7 +223,8 @@ pub(super) fn select_utxos(
     selected.map_err(|error| selection_error(&error, total))
 }
 
-/// `total` is what the transfer can get later. If that isn't enough either, waiting doesn't help.
+/// Classifies a coin selection failure. `total` includes funds that may become spendable later; if
+/// even that is insufficient, waiting won't help.
 fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
     match error {
         SelectionError::Insufficient { needed, .. } if total < *needed => {
@@ -229,6 +239,8 @@ fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
     }
 }
 
+/// Builds the next transaction for a stuck transfer of a single-key or threshold wallet: a fee bump
+/// (RBF), a cancellation or a CPFP child. Bitcoin Cash supports only cancellation.
 fn bump_single_key(
     chain: &'static Chain,
     context: &WalletContext<'_>,
@@ -249,13 +261,14 @@ fn bump_single_key(
             replace(&earlier, owns, stuck.pays_less(), bumped(bump, earlier.rate()))?
         }
         Some(ReturnPurpose::Cancellation) => {
-            // The transfer's payments spend the same UTXOs, so they and this exclude each other.
+            // Double-spends the payment's inputs to our change address, so only one can confirm.
             cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)?
         }
         Some(ReturnPurpose::Cpfp { parent }) => {
             let signed = stuck.attempts.complete.get(&parent);
             let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
-            // A child replaces only earlier children of its parent, so it must only outbid those.
+            // The child conflicts only with earlier children of this parent, so it needs to beat
+            // only their fees.
             let replaced =
                 stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
             let bump = FeeBump { replaced, ..bump };
@@ -268,6 +281,7 @@ fn bump_single_key(
     })
 }
 
+/// Builds a fee bump (RBF) or a cancellation for a multisig wallet. CPFP is not supported.
 fn bump_multisig(
     chain: &'static Chain,
     stuck: &StuckTransfer<'_>,
@@ -298,28 +312,27 @@ impl From<FeeBumpError> for PlanError {
     }
 }
 
-/// The minimum increase of the fee rate in per cent. Smaller steps aren't worth a new round of
-/// signatures.
+/// The minimum fee rate increase, in percent. A smaller bump isn't worth another signing round.
 const MIN_INCREASE: u64 = 25;
 
-/// Raises the market's rate to a quarter more than the earlier offer, if that is higher.
+/// Returns `market` with its rate raised to at least [`MIN_INCREASE`] percent above `earlier_rate`.
 fn bumped(market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
     let earlier = earlier_rate.map_or(0, |rate| rate.0);
     let raised = earlier.saturating_add(earlier.saturating_mul(MIN_INCREASE) / 100);
     FeeBump { rate: market.rate.max(SatPerKvb(raised)), ..market }
 }
 
-/// Script length of a sweep's destination: P2TR or P2WSH. P2PKH and P2SH are shorter.
+/// The script length assumed for a sweep's destination: P2TR or P2WSH. P2PKH and P2SH are shorter.
 const SWEEP_SCRIPT: usize = 34;
 
-/// The maximum number of UTXOs in a sweep. Nodes relay transactions of up to 100 000 virtual bytes
-/// (BIP 141), and a signed input has 58, or up to 160 on Bitcoin Cash.
+/// The maximum number of UTXOs in a sweep. Nodes relay transactions of up to 100,000 virtual bytes
+/// (BIP 141), and a signed input takes 58, or up to 160 on Bitcoin Cash.
 const MAX_SWEPT: usize = 500;
 
-/// For P2TR multisig, whose inputs contain every key. With ten keys, an entry of the log has room
-/// for this many.
+/// The sweep limit for P2TR multisig, where every input lists all keys. This many ten-key inputs
+/// fit in one log entry.
 const MAX_SWEPT_BY_P2TR_MULTISIG: usize = 250;
 
-/// For P2WSH multisig, which needs the whole transaction that created each UTXO. Each may have 100
-/// 000 bytes, and an entry of the log has room for 515 000.
+/// The sweep limit for P2WSH multisig, where every input carries its full previous transaction.
+/// Each can be 100,000 bytes, and a log entry has room for 515,000.
 const MAX_SWEPT_BY_P2WSH_MULTISIG: usize = 5;

@@ -1,9 +1,11 @@
-//! The unsigned transaction as a PSBT (BIP 174, BIP 371). Every [`UnsignedTx`] has the one form
-//! that Strongroom writes, and everything else is refused. So signers know the meaning of every
-//! byte that they are asked to sign.
+//! The unsigned transaction of a single-key or threshold wallet, as a PSBT (BIP 174, BIP 371).
 //!
-//! Bitcoin Cash has no PSBTs of its own. There, an input contains the bytes that it will reveal as
-//! the preimage of a hash.
+//! The server stores the PSBT in the event log, and signers parse it before signing. The parser
+//! accepts only the canonical form that Strongroom produces, so a signer understands every byte
+//! that it signs.
+//!
+//! Bitcoin Cash has no PSBT format of its own. There, each input carries the public key or script
+//! that it will reveal, in the HASH160 preimage field.
 
 use super::{Chain, Destination, cash, outpoint};
 use bitcoin::{
@@ -12,66 +14,88 @@ use bitcoin::{
 use std::collections::BTreeSet;
 use strongroom_domain::{Bytes, Txid, wallet::OutPoint};
 
-/// More than any transaction that nodes relay.
+/// The PSBT size limit. Larger than any transaction that nodes relay.
 const MAX_BYTES: usize = 1_000_000;
 
-/// Version 2, lock time 0, and every input replaceable (without effect on Bitcoin Cash), with its
-/// key and spent output. [`crate::check`] checks whom it pays.
+/// A structurally valid unsigned transaction of a single-key or threshold wallet.
+///
+/// It has version 2 and lock time 0. Every input signals RBF (which Bitcoin Cash ignores) and
+/// carries its key and the output that it spends. The recipients are verified separately, by
+/// [`crate::check()`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsignedTx {
     pub(super) chain: &'static Chain,
     pub(super) psbt: Psbt,
-    /// The spent outputs, in the order of the inputs.
+    /// The outputs being spent, in input order.
     pub(super) spent: Vec<(TxOut, Destination)>,
 }
 
+/// Why a PSBT was rejected. `input` and `output` fields are zero-based indices.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DecodeError {
+    /// The PSBT exceeds the size limit.
     #[error("{actual} bytes are too many for one transaction in the log")]
     TooLong { actual: usize },
+    /// The bytes can't be deserialized as a PSBT.
     #[error("not a PSBT (BIP 174): {reason}")]
     NotAPsbt { reason: String },
-    /// Includes bytes after the end.
+    /// Reserializing the PSBT yields different bytes, for example because of trailing data.
     #[error("not the canonical encoding: something is out of order, or left over at the end")]
     NotCanonical,
+    /// The PSBT has a field that Strongroom never writes.
     #[error("an unknown field: expected only the spent output and key of each input")]
     UnknownField,
-    /// Another type could leave a part of the transaction unsigned.
+    /// An input specifies a sighash type. Anything but the default could leave part of the
+    /// transaction unsigned.
     #[error("input {input} asks for another sighash type: expected none, which signs everything")]
     SighashType { input: usize },
+    /// The transaction version is not 2.
     #[error("transaction version {actual}: expected 2")]
     Version { actual: i32 },
+    /// The lock time is not 0.
     #[error("lock time {actual}: expected 0")]
     LockTime { actual: u32 },
-    /// The input is not replaceable, or has a relative time lock.
+    /// An input doesn't signal RBF, or has a relative time lock.
     #[error("input {input} has sequence {actual:#010x}: expected 0xfffffffd (BIP 125)")]
     Sequence { input: usize, actual: u32 },
+    /// The transaction has no inputs.
     #[error("no inputs")]
     NoInputs,
+    /// Two inputs spend the same UTXO.
     #[error("two inputs spend the same UTXO {utxo}")]
     SameUtxoTwice { utxo: OutPoint },
+    /// An input lacks its UTXO or its key.
     #[error("input {input} lacks the output that it spends, or its key")]
     Incomplete { input: usize },
+    /// The script of an input's UTXO doesn't match the input's key.
     #[error(
         "input {input} spends no output of its key: expected P2TR without scripts (BIP 86), on Bitcoin Cash P2PKH"
     )]
     NotKeyPath { input: usize },
+    /// An input's address doesn't belong to the wallet.
     #[error("input {input} is not on an address of this wallet")]
     ForeignInput { input: usize },
-    /// Includes data outputs (`OP_RETURN`).
+    /// An output's script has no address form. This includes `OP_RETURN` outputs.
     #[error("output {output} has a script without an address on this network")]
     UnknownScript { output: usize },
+    /// The transaction has more than one change output.
     #[error("output {output} is a second change output: expected at most one")]
     SecondChange { output: usize },
-    /// Everything would go to the fee.
+    /// The transaction has no outputs, so all its inputs would go to the fee.
     #[error("no outputs")]
     NoOutputs,
+    /// The outputs exceed the inputs, or either sum exceeds the network's total supply.
     #[error("the outputs are worth more than the inputs or than the network's total supply")]
     Money,
 }
 
 impl UnsignedTx {
-    /// Reads the PSBT. Refuses everything that [`super::build`] would not have written.
+    /// Parses a PSBT.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `bytes` are in the canonical form that [`build`](fn@super::build) produces.
     pub fn parse(chain: &'static Chain, bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() > MAX_BYTES {
             return Err(DecodeError::TooLong { actual: bytes.len() });
@@ -84,33 +108,35 @@ impl UnsignedTx {
         Self::validated(chain, psbt)
     }
 
-    /// The PSBT's bytes.
+    /// Serializes the PSBT.
     pub fn to_bytes(&self) -> Bytes {
         self.psbt.serialize().into()
     }
 
+    /// Returns the parameters of the transaction's network.
     pub const fn chain(&self) -> &'static Chain {
         self.chain
     }
 
-    /// The transaction's id. Signatures don't change it (BIP 141), except on Bitcoin Cash.
+    /// Returns the txid. Signing doesn't change it (BIP 141), except on Bitcoin Cash.
     pub fn id(&self) -> Txid {
         self.psbt.unsigned_tx.compute_txid().to_string().into()
     }
 
-    /// The UTXOs that the transaction spends, in the order of its inputs.
+    /// Returns the outpoints that the transaction spends, in input order.
     pub fn spends(&self) -> impl Iterator<Item = OutPoint> + '_ {
         let inputs = self.psbt.unsigned_tx.input.iter();
         inputs.map(|input| outpoint::from_bitcoin(input.previous_output))
     }
 
+    /// Wraps `psbt` after checking the type's invariants.
     pub(super) fn validated(chain: &'static Chain, psbt: Psbt) -> Result<Self, DecodeError> {
         check_form(&psbt.unsigned_tx)?;
         check_inputs(&psbt.unsigned_tx)?;
         let inputs = (0..).zip(&psbt.inputs);
         let spent = inputs.map(|(input, fields)| spent_output(chain, input, fields));
         let spent = spent.collect::<Result<Vec<_>, _>>()?;
-        // A PSBT built only from known fields must be equal. Otherwise there are unknown ones.
+        // Detect unknown fields by rebuilding the PSBT from the known ones and comparing.
         let mut expected = Psbt::from_unsigned_tx(psbt.unsigned_tx.clone())
             .map_err(|_| DecodeError::UnknownField)?;
         for (input, fields) in expected.inputs.iter_mut().zip(&psbt.inputs) {
@@ -129,7 +155,7 @@ impl UnsignedTx {
     }
 }
 
-/// Checks that the transaction creates no money, and stays within the network's total supply.
+/// Verifies that the outputs don't exceed the inputs, and that both are within the total supply.
 pub(super) fn check_money<'a>(
     chain: &Chain,
     spent: impl Iterator<Item = &'a TxOut>,
@@ -141,7 +167,7 @@ pub(super) fn check_money<'a>(
     }
 }
 
-/// The sum of the outputs. `None` if it exceeds the network's total supply.
+/// Sums the outputs. Returns `None` if the sum exceeds the network's total supply.
 fn sum_within_supply<'a>(
     chain: &Chain,
     outputs: impl IntoIterator<Item = &'a TxOut>,
@@ -151,7 +177,8 @@ fn sum_within_supply<'a>(
     (sum.to_sat() <= chain.max_money).then_some(sum)
 }
 
-/// Checks what is true of all our own transactions, but not of others.
+/// Verifies the version, lock time and sequence numbers that Strongroom always uses. Transactions
+/// built by other software may differ.
 pub(super) fn check_form(transaction: &Transaction) -> Result<(), DecodeError> {
     if transaction.version != Version::TWO {
         return Err(DecodeError::Version { actual: transaction.version.0 });
@@ -184,7 +211,8 @@ pub(super) fn check_inputs(transaction: &Transaction) -> Result<(), DecodeError>
     Ok(())
 }
 
-/// The output that an input spends, if it has the address of the input's key.
+/// Returns the output that an input spends, after verifying that its script matches the input's
+/// key.
 fn spent_output(
     chain: &Chain,
     input: usize,

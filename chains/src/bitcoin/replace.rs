@@ -1,8 +1,9 @@
-//! Replaces a payment by the same one with a higher fee (BIP 125). The change pays for the
-//! increase, or the payment if its amount includes the fee.
+//! Builds the transactions that unblock a stuck Bitcoin-family payment. The planner chooses one:
 //!
-//! Also builds transactions that return everything to the wallet, less the fee: a cancellation, which makes another
-//! transaction impossible, and a child that pays for its parent (CPFP).
+//! - [`replace`]: the same payment at a higher fee (RBF, BIP 125). The increase comes out of the
+//!   change, or out of the payment if the fee is subtracted from the amount.
+//! - [`cancel`]: double-spends the payment's inputs back to the wallet.
+//! - [`cpfp`]: spends the payment's change back to the wallet, with a fee that pays for both.
 
 use super::{
     BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Ownership, SatPerKvb,
@@ -17,31 +18,37 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
-/// The fee limits of a new transaction.
+/// The fee target and limits for a replacement, cancellation or CPFP child.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FeeBump {
-    /// The current market rate.
+    /// The target fee rate, normally the current market rate.
     pub rate: SatPerKvb,
-    /// The maximum fee.
+    /// The upper bound on the fee.
     pub max_fee: Amount,
-    /// The highest fee among the replaced transactions.
+    /// The highest fee among the transactions being replaced, if there are any.
     pub replaced: Option<Amount>,
 }
 
+/// Why a replacement, cancellation or CPFP child can't be built.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FeeBumpError {
+    /// The lowest feasible fee exceeds the max fee.
     #[error("it must cost at least {least}, above the max fee of {max_fee}")]
     AboveMaxFee {
-        /// What nodes require: BIP 125, rules 3 and 4.
+        /// The lowest feasible fee, which must satisfy BIP 125, rules 3 and 4.
         least: Amount,
         max_fee: Amount,
     },
+    /// The output that would fund the fee is missing or too small.
     #[error("the fee needs {needed}, but only {spare} is available for it")]
     NoChange { spare: Amount, needed: Amount },
+    /// An amount overflows, or the transaction exceeds the standard weight limit.
     #[error(
         "an amount is above the network's total supply, or the transaction is too large for nodes to relay"
     )]
     OutOfRange,
+    /// The new transaction can't be built.
     #[error(transparent)]
     Build(#[from] BuildError),
 
@@ -51,9 +58,9 @@ pub enum FeeBumpError {
 }
 
 impl FeeBump {
-    /// The fee for a transaction of this weight at the market rate, but within these limits: at
-    /// least what nodes require of a replacement (BIP 125: the replaced fee, rule 3, plus the relay
-    /// rate for the new transaction, rule 4), and at most the max fee.
+    /// Returns the fee for `weight` at the target rate, clamped between the BIP 125 minimum and the
+    /// max fee. The minimum is the replaced fee (rule 3) plus the new transaction's relay fee (rule
+    /// 4).
     pub(super) fn fee(&self, chain: &Chain, weight: WeightUnits) -> Result<u64, FeeBumpError> {
         if weight > MAX_STANDARD {
             return Err(FeeBumpError::OutOfRange);
@@ -72,11 +79,11 @@ impl FeeBump {
 }
 
 impl UnsignedTx {
-    /// The weight after signing.
+    /// Returns the weight that the transaction will have once signed.
     pub fn weight(&self) -> Option<WeightUnits> {
         let outputs = &self.psbt.unsigned_tx.output;
         let scripts: Vec<usize> = outputs.iter().map(|paid| paid.script_pubkey.len()).collect();
-        // All inputs of a wallet have the same form.
+        // All inputs of a wallet have the same script type.
         let input = match self.psbt.inputs.first() {
             Some(first) if self.chain.cash => cash::input_weight(first)?,
             Some(_) | None => KEY_PATH_INPUT,
@@ -84,12 +91,12 @@ impl UnsignedTx {
         weight_with(input, self.psbt.inputs.len(), &scripts)
     }
 
-    /// The fee rate of the transaction.
+    /// Returns the fee rate that the transaction will have once signed.
     pub fn rate(&self) -> Option<SatPerKvb> {
         rate(self.weight()?, self.fee().ok()?)
     }
 
-    /// The output that returns to the wallet.
+    /// Returns the index, address path and value of the change output, if there is one.
     pub(super) fn change(&self, owns: Ownership<'_>) -> Option<(usize, AddressPath, Sats)> {
         let outputs = self.psbt.unsigned_tx.output.iter().enumerate();
         outputs.into_iter().find_map(|(output, paid)| {
@@ -101,8 +108,10 @@ impl UnsignedTx {
     }
 }
 
-/// Replaces one of our payments. Change that would be dust goes to the fee, if the max fee allows it.
-/// `subtract_fee` is that of the [`Intent`](strongroom_domain::Intent).
+/// Builds an RBF replacement (BIP 125) for the payment `earlier`.
+///
+/// If the remaining change would be dust, it goes to the fee, provided that the max fee allows it.
+/// `subtract_fee` has the same meaning as in [`Intent`](strongroom_domain::Intent).
 pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
@@ -125,13 +134,14 @@ pub fn replace(
     Ok(UnsignedTx::validated(earlier.chain, psbt)?)
 }
 
-/// The replaced transaction, for wallets with one key and for multisig wallets.
+/// The properties of a replaced transaction that determine its fee bump. Shared by single-key and
+/// multisig wallets.
 pub(super) struct Replaced {
     pub(super) chain: &'static Chain,
     pub(super) fee: u64,
     /// The index of the change output.
     pub(super) change: Option<usize>,
-    /// Whether the payment pays for the higher fee, and not the change.
+    /// Whether the fee increase comes out of the payment rather than the change.
     pub(super) subtract_fee: bool,
     pub(super) inputs: usize,
     pub(super) input_weight: WeightUnits,
@@ -143,7 +153,7 @@ impl Replaced {
         weight_with(self.input_weight, self.inputs, &scripts).ok_or(FeeBumpError::OutOfRange)
     }
 
-    /// The same outputs, less a higher fee, in the order of BIP 69.
+    /// Deducts the fee increase from `outputs`, and returns them in BIP 69 order.
     pub(super) fn with_higher_fee(
         &self,
         mut outputs: Vec<TxOut>,
@@ -157,7 +167,7 @@ impl Replaced {
         };
         let output = outputs.get_mut(index).ok_or(FeeBumpError::OutOfRange)?;
         let value = output.value.to_sat();
-        // What there is for the new fee: the old one, and all of this output.
+        // The budget for the new fee is the old fee plus this whole output.
         let spare = value.checked_add(self.fee).ok_or(FeeBumpError::OutOfRange)?;
         let dust = dust_limit(self.chain, &output.script_pubkey).ok_or(FeeBumpError::OutOfRange)?;
         if let Some(remaining) = spare.checked_sub(fee).filter(|remaining| *remaining >= dust) {
@@ -165,8 +175,8 @@ impl Replaced {
         } else if self.subtract_fee {
             return Err(no_change(value, fee.saturating_sub(self.fee)));
         } else {
-            // The whole change goes to the fee. The transaction becomes smaller, so the minimum fee
-            // can only fall.
+            // Drop the change output and give its value to the fee. The transaction shrinks, so the
+            // minimum fee can only fall.
             outputs.remove(index);
             let lowest_bump = FeeBump { rate: self.chain.relay_rate, ..bump };
             let least = lowest_bump.fee(self.chain, self.weight_with(&outputs)?)?;
@@ -193,8 +203,8 @@ pub(super) fn sats(amount: Amount) -> Result<u64, FeeBumpError> {
     u64::try_from(amount.units()).map_err(|_| FeeBumpError::OutOfRange)
 }
 
-/// Returns all of these UTXOs to `change`. Excludes every other transaction that spends one of
-/// them.
+/// Builds a cancellation, which sends all of `utxos` to the wallet's `change` address. It conflicts
+/// with every other transaction that spends any of them.
 pub fn cancel<K: Into<SpendCondition>>(
     chain: &'static Chain,
     utxos: &[Utxo],
@@ -202,14 +212,14 @@ pub fn cancel<K: Into<SpendCondition>>(
     key_of: impl Fn(AddressPath) -> Option<K>,
     bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
-    // The fee depends on the weight, so the transaction is built without one first.
+    // The fee depends on the weight, so build a zero-fee draft first.
     let unpaid = return_to_wallet(chain, utxos, change, &key_of, 0)?;
     let fee = bump.fee(chain, unpaid.weight().ok_or(FeeBumpError::OutOfRange)?)?;
     return_to_wallet(chain, utxos, change, &key_of, fee)
 }
 
-/// Builds a child that spends the change of `parent`, so that both together have the bump's fee
-/// rate. The max fee applies to their sum.
+/// Builds a CPFP child that spends `parent`'s change and brings the package up to the target fee
+/// rate. The max fee applies to the sum of both fees.
 pub fn cpfp<K: Into<SpendCondition>>(
     parent: &UnsignedTx,
     owns: Ownership<'_>,
@@ -220,7 +230,7 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let chain = parent.chain();
     let parent_fee = sats(parent.fee()?)?;
     let Some((change_index, path, value)) = parent.change(owns) else {
-        // Without change there is nothing that a child could spend.
+        // Without change, a child has nothing to spend.
         return Err(no_change(0, 1));
     };
     let vout = u32::try_from(change_index).map_err(|_| FeeBumpError::OutOfRange)?;
@@ -229,7 +239,7 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let cpfp_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(cpfp_weight.0));
     let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
-    // Nodes require the relay rate for the child's own size, plus the fee of an earlier child that
+    // Nodes require the relay fee for the child's own size, plus the fee of any earlier child that
     // it replaces.
     let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bump.replaced.map_or(Ok(0), sats)?;
@@ -247,6 +257,7 @@ pub fn cpfp<K: Into<SpendCondition>>(
     return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(least, most))
 }
 
+/// Builds a transaction that sends all of `utxos`, minus `fee`, to the address at `change`.
 fn return_to_wallet<K: Into<SpendCondition>>(
     chain: &'static Chain,
     utxos: &[Utxo],
@@ -258,7 +269,7 @@ fn return_to_wallet<K: Into<SpendCondition>>(
     Ok(build_with(chain, utxos, vec![remainder(chain, utxos, script, fee)?], key_of)?)
 }
 
-/// The output that gets everything of these UTXOs, less the fee.
+/// Returns an output worth the sum of `utxos` minus `fee`. Fails if that would be dust.
 pub(super) fn remainder(
     chain: &Chain,
     utxos: &[Utxo],

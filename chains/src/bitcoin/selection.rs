@@ -1,4 +1,7 @@
-//! Selects the UTXOs that pay for a transfer. The same arguments always give the same result.
+//! Largest-first coin selection for the Bitcoin family.
+//!
+//! The planner calls [`select`] to choose the inputs, change and fee of a transfer's first
+//! transaction. Selection is deterministic.
 
 use super::{
     Chain, Destination, SatPerKvb,
@@ -10,64 +13,79 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
-/// The payment, its limits and the available UTXOs.
+/// The input to [`select`]: the payment, its limits and the available UTXOs.
 #[derive(Clone, Debug)]
 pub struct SelectionRequest<'a> {
+    /// The network's parameters.
     pub chain: &'static Chain,
-    /// Only a batch has more than one.
+    /// The recipients. Only a batch has more than one.
     pub destinations: Vec<Destination>,
-    /// The sum for all destinations.
+    /// The total amount for all destinations.
     pub amount: Amount,
-    /// Whether the fee is taken out of `amount`. Otherwise it is added.
+    /// Whether the fee is subtracted from `amount` rather than paid on top of it.
     pub subtract_fee: bool,
+    /// The upper bound on the fee, in base units.
     pub max_fee: Amount,
     /// The minimum fee rate.
     pub rate: SatPerKvb,
     /// The weight of one input: [`super::KEY_PATH_INPUT`], or that of the wallet's descriptor.
     pub input: WeightUnits,
-    /// The maximum number of inputs that the wallet's signers can sign together.
+    /// The maximum number of inputs that the wallet's signers can sign at once.
     pub max_inputs: usize,
     /// Confirmed UTXOs that may be spent.
     pub utxos: &'a [Utxo],
-    /// UTXOs that must be spent. If an earlier payment of the account was canceled, an output of
-    /// that cancellation is among them. So if the payment took effect after all, this one is invalid.
+    /// UTXOs that must be spent. If an earlier payment from the account was canceled, these include
+    /// an output of the cancellation, so this payment is invalid if the earlier one confirmed after
+    /// all.
     pub keep: &'a [Utxo],
 }
 
-/// The selected UTXOs. `inputs = amount + change + fee`, or `inputs = amount + change` if the
-/// amount includes the fee.
+/// The result of coin selection.
+///
+/// `inputs = amount + change + fee`, or `inputs = amount + change` if the fee is subtracted from
+/// the amount.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CoinSelection {
-    /// Sorted by outpoint.
+    /// The UTXOs to spend, sorted by outpoint.
     pub inputs: Vec<Utxo>,
-    /// `None` if the change would be dust.
+    /// The change amount. `None` if there is no change, or it would be dust.
     pub change: Option<Amount>,
+    /// The fee, including any change that was too small for an output.
     pub fee: Amount,
 }
 
+/// Why coin selection failed. Amounts are in base units.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SelectionError {
+    /// The UTXOs that are economical to spend don't cover the payment.
     #[error("the UTXOs that are worth spending have {available}; the payment needs {needed}")]
     Insufficient { available: Amount, needed: Amount },
+    /// The fee would exceed the max fee.
     #[error("the fee would be {fee}, above the max fee of {max_fee}")]
     AboveMaxFee { fee: Amount, max_fee: Amount },
+    /// The recipient would receive less than the dust limit.
     #[error("{amount} is dust for this destination: expected at least {least}")]
     Dust {
         amount: Amount,
         /// The dust limit.
         least: Amount,
     },
+    /// The requested fee rate is below the minimum relay rate.
     #[error("a rate of {rate} per 1000 bytes is below the {least} that nodes relay")]
     RateTooLow { rate: u64, least: u64 },
-    /// Nodes would not relay so many inputs, or signers could not sign them.
+    /// The transaction would have more inputs than nodes relay or signers can sign.
     #[error("the payment needs more UTXOs than one transaction can spend")]
     TooLarge,
+    /// An amount overflows or exceeds the network's total supply.
     #[error("an amount is above the total supply of the network")]
     OutOfRange,
 }
 
-/// Adds UTXOs until they are enough, the largest first. Change below the dust limit goes to the fee. If that
-/// exceeds the max fee, adds another UTXO, so that the change becomes large enough.
+/// Selects UTXOs, largest first, until they cover the payment.
+///
+/// Change below the dust limit goes to the fee. If that would exceed the max fee, another UTXO is
+/// added so that the change is large enough for its own output.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = Goal::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
@@ -101,25 +119,26 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
     }
 }
 
-/// The UTXOs that are worth more than it costs to spend them, the largest first.
+/// Returns the UTXOs that are worth more than the cost of spending them, largest first.
 fn candidates<'a>(request: &SelectionRequest<'a>) -> Vec<&'a Utxo> {
-    // A rate is for 1000 virtual bytes, which are 4000 weight units.
+    // The rate is per 1000 virtual bytes, or 4000 weight units.
     let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
-    // If the amount includes the fee, the payee bears the cost of each input.
+    // If the fee is subtracted from the amount, the recipient bears the cost of each input.
     let is_worth = |utxo: &&Utxo| request.subtract_fee || utxo.amount > cost;
     let mut utxos: Vec<&Utxo> = request.utxos.iter().filter(is_worth).collect();
     utxos.sort_by_key(|utxo| (Reverse(utxo.amount), &utxo.outpoint));
     utxos
 }
 
-/// A request in base units.
+/// A validated request, with its amounts and dust limits in base units.
 struct Goal<'a> {
     request: &'a SelectionRequest<'a>,
     amount: u64,
-    /// The dust limit of the payment. Whoever forms a batch checks each of its payments.
+    /// The first destination's dust limit. For a batch, the code that forms it checks each payment.
     min_payment: u64,
-    /// The script lengths of the change, and then of the payments.
+    /// The script length of the change output, followed by those of the payments.
     scripts: Vec<usize>,
+    /// The change output's dust limit.
     min_change: u64,
 }
 
@@ -132,7 +151,7 @@ impl<'a> Goal<'a> {
         let amount = units(request.chain, request.amount)?;
         let scripts: Vec<_> = request.destinations.iter().map(Destination::script).collect();
         let min_payment = scripts.first().and_then(|script| dust_limit(request.chain, script));
-        // Only the length of the script and its type matter here.
+        // A placeholder: only the script's type and length matter here.
         let change = if request.chain.cash {
             Destination::P2pkh([0; 20]).script()
         } else {
@@ -149,7 +168,7 @@ impl<'a> Goal<'a> {
         Ok(goal)
     }
 
-    /// Checks that the payee gets more than dust after this fee.
+    /// Verifies that the recipient receives at least the dust limit, given `fee`.
     fn check_dust(&self, fee: u64) -> Result<(), SelectionError> {
         let fee = if self.request.subtract_fee { fee } else { 0 };
         let arrives = self.amount.saturating_sub(fee);
@@ -159,7 +178,7 @@ impl<'a> Goal<'a> {
         Err(SelectionError::Dust { amount: amount(arrives), least: amount(self.min_payment) })
     }
 
-    /// The minimum fee for this number of inputs, with or without change.
+    /// Returns the minimum fee for this many inputs, with or without a change output.
     fn min_fee(&self, inputs: usize, change: bool) -> Result<u64, SelectionError> {
         let scripts = self.scripts.get(usize::from(!change)..).unwrap_or_default();
         let weight =
@@ -170,13 +189,13 @@ impl<'a> Goal<'a> {
         fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)
     }
 
-    /// The amount that this number of UTXOs with this sum must reach.
+    /// Returns the total that the inputs must reach, given their count and current `sum`.
     fn needed(&self, inputs: usize, sum: u64) -> Result<u64, SelectionError> {
         let more = if !self.request.subtract_fee {
             self.min_fee(inputs, false)?
         } else if sum > self.amount {
-            // The rest belongs to other clients, so it must return as change and not go to the
-            // payee or the fee.
+            // The excess belongs to other clients, so it must return as change and can't go to the
+            // recipient or the fee.
             self.min_change
         } else {
             0
@@ -184,7 +203,7 @@ impl<'a> Goal<'a> {
         self.amount.checked_add(more).ok_or(SelectionError::OutOfRange)
     }
 
-    /// Returns the change, if it is above the dust limit, and the fee.
+    /// Returns the change (`None` if there is none, or it would be dust) and the fee.
     fn change_and_fee(
         &self,
         inputs: usize,

@@ -1,7 +1,8 @@
-//! Reads signed transactions, ours and others', without checking signatures, because nodes have
-//! done that.
+//! Decoding and assembly of signed Bitcoin-family transactions.
 //!
-//! Also adds signatures to an unsigned transaction, after verifying each.
+//! [`decode_signed`] parses any transaction, ours or a third party's, and leaves signature
+//! verification to the node that supplied it. [`UnsignedTx::assemble`] verifies the wallet's
+//! signatures and attaches them to an unsigned transaction.
 
 use super::{Chain, DecodeError, UnsignedTx, address_of_script, cash, fee::amount, outpoint};
 use crate::{SignedTx, TransactionError, family::bad, frost};
@@ -20,14 +21,20 @@ use strongroom_domain::{
 /// The inputs and outputs of a signed transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedView {
+    /// The txid.
     pub id: Txid,
-    /// In the order of the inputs.
+    /// The spent outpoints, in input order.
     pub spends: Vec<OutPoint>,
-    /// In the order of the outputs. The address is `None` for a non-standard script.
+    /// The address and amount of each output, in order. The address is `None` for a non-standard
+    /// script.
     pub pays: Vec<(Option<Address>, Amount)>,
 }
 
-/// Reads the bytes of a transaction on the network.
+/// Decodes a raw transaction (BIP 144) without verifying its signatures.
+///
+/// # Errors
+///
+/// Fails if `raw` is malformed or not canonically encoded.
 pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, TransactionError> {
     let refuse = |reason: &dyn std::fmt::Display| {
         bad(format!("not a canonical transaction (BIP 144): {reason}"))
@@ -47,7 +54,7 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
     Ok(SignedView { id, spends: spends.collect(), pays: pays.collect() })
 }
 
-/// The outputs to the wallet's change address.
+/// Returns the transaction's outputs to the wallet's change address, as UTXOs.
 pub(super) fn change(wallet: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
     let signed = decode_signed(Chain::for_network(wallet.network)?, raw.as_slice())?;
     let utxo = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
@@ -58,14 +65,15 @@ pub(super) fn change(wallet: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, Tr
     Ok((0..).zip(signed.pays).filter_map(utxo).collect())
 }
 
-/// The signatures of all inputs, in order. `None` if Strongroom could not have signed these bytes.
+/// Extracts the signatures of all inputs, in order. Returns `None` if Strongroom could not have
+/// signed this transaction.
 pub(super) fn signatures(raw: &Bytes) -> Option<Vec<[u8; 64]>> {
     let transaction: Transaction = encode::deserialize(raw.as_slice()).ok()?;
     let each = transaction.input.iter().map(input_signatures);
     Some(each.collect::<Option<Vec<_>>>()?.concat())
 }
 
-/// An input without a witness is one of Bitcoin Cash.
+/// Extracts an input's signatures. An input without a witness is assumed to be Bitcoin Cash.
 fn input_signatures(input: &TxIn) -> Option<Vec<[u8; 64]>> {
     if input.witness.is_empty() {
         cash::signature(&input.script_sig).map(|only| vec![only])
@@ -74,9 +82,11 @@ fn input_signatures(input: &TxIn) -> Option<Vec<[u8; 64]>> {
     }
 }
 
-/// A key-path witness has one item. A script-path witness ends with the script, and on Taproot also
-/// with the control block (BIP 141, BIP 341). Our control block has 33 bytes, because our scripts
-/// have one leaf. No multisig script has this length.
+/// Extracts the signatures from a witness, inferring its type from its shape.
+///
+/// A key-path witness has one item. A script witness ends with the script, followed on Taproot by
+/// the control block (BIP 141, BIP 341). Our trees have one leaf, so our control blocks have 33
+/// bytes, a length that no multisig script has.
 fn witness_signatures(witness: &Witness) -> Option<Vec<[u8; 64]>> {
     let items_after_signatures = match witness.last() {
         Some(_) if witness.len() == 1 => 0,
@@ -86,7 +96,7 @@ fn witness_signatures(witness: &Witness) -> Option<Vec<[u8; 64]>> {
     };
     let items = witness.iter().take(witness.len().saturating_sub(items_after_signatures));
     let signed = items.filter(|item| !item.is_empty());
-    // Only P2WSH has ECDSA signatures, and its witness ends with the script alone.
+    // Only P2WSH uses ECDSA, and only there is the script the sole trailing item.
     let is_p2wsh = items_after_signatures == 1;
     let each = signed.map(|item| {
         if is_p2wsh {
@@ -98,23 +108,29 @@ fn witness_signatures(witness: &Witness) -> Option<Vec<[u8; 64]>> {
     each.collect()
 }
 
+/// Why a signed transaction can't be assembled or verified.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AssembleError {
+    /// The number of signatures differs from the number of inputs.
     #[error("{actual} signatures for {expected} inputs")]
     Count { actual: usize, expected: usize },
-    /// The signature is another key's, or for another message.
+    /// A signature is from a different key, or for a different message.
     #[error("the signature of input {input} does not verify under its key")]
     BadSignature { input: usize },
+    /// The raw bytes are not a signed form of the expected transaction.
     #[error("the bytes are not this transaction with one valid signature for each input")]
     NotThisTransaction,
+    /// The signature hashes can't be computed from the PSBT.
     #[error(transparent)]
     Decode(#[from] DecodeError),
 }
 
 impl UnsignedTx {
-    /// The hash that each input's key signs, in the inputs' order: BIP 341, "Common signature
-    /// message", with the default sighash, which covers all inputs with their amounts and scripts,
-    /// and all outputs. On Bitcoin Cash see `cash.rs`.
+    /// Returns the signature hash of each input, in order (BIP 341, "Common signature message").
+    ///
+    /// `SIGHASH_DEFAULT` commits to all inputs with their amounts and scripts, and to all outputs.
+    /// For Bitcoin Cash, see `cash.rs`.
     pub(super) fn digests(&self) -> Result<Vec<[u8; 32]>, DecodeError> {
         if self.chain.cash {
             return cash::digests(self);
@@ -132,7 +148,7 @@ impl UnsignedTx {
             .collect()
     }
 
-    /// Adds one signature to each input, after verifying it: BIP 340, or ECDSA on Bitcoin Cash.
+    /// Verifies one signature per input and attaches it: BIP 340, or ECDSA on Bitcoin Cash.
     pub fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, AssembleError> {
         let digests = self.digests()?;
         if signatures.len() != digests.len() {
@@ -156,7 +172,7 @@ impl UnsignedTx {
         Ok(SignedTx::from(&signed))
     }
 
-    /// Checks that `raw` is this transaction, and verifies all its signatures.
+    /// Verifies that `raw` is exactly this transaction with valid signatures.
     pub fn check_signed(&self, raw: &Bytes) -> Result<SignedTx, AssembleError> {
         let refuse = || AssembleError::NotThisTransaction;
         let signed = self.assemble(&signatures(raw).ok_or_else(refuse)?)?;

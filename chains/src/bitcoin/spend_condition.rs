@@ -1,5 +1,7 @@
-//! What locks the outputs of a wallet's address: the address's own key, or the wallet's only key in
-//! a script for each address.
+//! The spending condition behind an address of a single-key or threshold wallet.
+//!
+//! Address derivation and transaction building both start from a [`SpendCondition`], which yields
+//! the output script and the PSBT input fields.
 
 use super::{Chain, Destination, address::internal_key, cash};
 use crate::{
@@ -17,11 +19,13 @@ use strongroom_domain::{
     key::{KeyScheme, Protocol},
 };
 
+/// The key or script that locks the outputs of a wallet address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SpendCondition {
-    /// The address's own key (SEC 1, compressed).
+    /// A key specific to the address (SEC 1, compressed).
     Key([u8; 33]),
-    /// The wallet's only key, in a script that contains the address's path. Only on Bitcoin Cash.
+    /// The wallet's only key, in a script that embeds the path to make each address distinct. Used
+    /// only on Bitcoin Cash.
     Script([u8; 33], AddressPath),
 }
 
@@ -32,7 +36,7 @@ impl From<[u8; 33]> for SpendCondition {
 }
 
 impl SpendCondition {
-    /// The lock of the address at `path` below a wallet's key.
+    /// Derives the condition for the address at `path` from a wallet's public key.
     pub(crate) fn at(
         chain: &Chain,
         protocol: Protocol,
@@ -45,12 +49,13 @@ impl SpendCondition {
         let key = GroupKey::from_bytes(key)?;
         match protocol.scheme() {
             KeyScheme::Threshold => Ok(Self::Key(key.child(path.into())?.to_bytes())),
-            // A device signs only with its key, never with a child.
+            // An HSM signs only with the key itself, never with a child key.
             KeyScheme::SingleKey => Ok(Self::Script(key.to_bytes(), path)),
             KeyScheme::Multisig => Err(NoKey::Protocol { protocol, path }),
         }
     }
 
+    /// Returns the destination that pays to this condition. Fails if the key is not a valid point.
     pub(crate) fn destination(&self, chain: &Chain) -> Result<Destination, KeyError> {
         match self {
             Self::Key(key) if !chain.cash => Destination::p2tr(key),
@@ -61,7 +66,7 @@ impl SpendCondition {
         }
     }
 
-    /// The PSBT fields of an input that spends from the address, except the spent output.
+    /// Returns the PSBT fields of an input that spends from the address, except for its UTXO.
     pub(super) fn fields(&self, chain: &Chain) -> Result<psbt::Input, KeyError> {
         let mut fields = psbt::Input::default();
         match self {
@@ -74,8 +79,8 @@ impl SpendCondition {
         Ok(fields)
     }
 
-    /// Only on Bitcoin Cash: the bytes that an input reveals, and whose hash is in the spent
-    /// output.
+    /// Returns the public key or script that a Bitcoin Cash input reveals. The spent output commits
+    /// to its hash.
     fn revealed(&self) -> Vec<u8> {
         match self {
             Self::Key(key) => key.to_vec(),

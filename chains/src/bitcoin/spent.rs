@@ -1,5 +1,7 @@
-//! Finds out who paid a deposit: whose output an input has spent, from what the input reveals.
-//! Nodes without an index of transactions can't tell.
+//! Infers a deposit's source addresses from its inputs' `scriptSig` and witness.
+//!
+//! The Bitcoin Core block scanner uses this because a node without a transaction index can't look
+//! up the outputs that a transaction spends.
 
 use super::Destination;
 use bitcoin::{
@@ -8,13 +10,13 @@ use bitcoin::{
 };
 
 impl Destination {
-    /// As [`Self::from_script`], for the bytes of an output's script.
+    /// Like [`Self::from_script`], but takes the output script as raw bytes.
     pub fn from_output_script(script: &[u8]) -> Option<Self> {
         Self::from_script(Script::from_bytes(script))
     }
 
-    /// The output that an input with these scripts has spent. `None` if only the output itself shows
-    /// it: Taproot (BIP 341), and payments to a bare key.
+    /// Infers the destination of the output that an input spends. Returns `None` if the input
+    /// doesn't reveal it, as with Taproot (BIP 341) and pay-to-pubkey.
     pub fn spent_by(script_sig: &[u8], witness: &[Vec<u8>]) -> Option<Self> {
         if !script_sig.is_empty() {
             return spent_by_script(Script::from_bytes(script_sig), witness.is_empty());
@@ -24,8 +26,8 @@ impl Destination {
             [signature, key] if is_signature(signature) && is_key(key) => {
                 Some(Self::P2wpkh(WPubkeyHash::hash(key).to_byte_array()))
             }
-            // A Schnorr signature alone, or a script with its control block, which has a byte for the version, 32
-            // for the key and 32 for each step in the tree (BIP 341).
+            // Taproot: either a lone Schnorr signature, or a script and its control block (a
+            // version byte, a 32-byte key, and 32 bytes per tree level; BIP 341).
             [_] => None,
             _ if last.first().is_some_and(|byte| byte & 0xfe == 0xc0) && last.len() % 32 == 1 => {
                 None
@@ -35,12 +37,13 @@ impl Destination {
     }
 }
 
+/// Infers a P2PKH or P2SH destination from a non-empty `scriptSig`.
 fn spent_by_script(script_sig: &Script, has_no_witness: bool) -> Option<Destination> {
     let mut pushed = Vec::new();
     for instruction in script_sig.instructions() {
         match instruction.ok()? {
             Instruction::PushBytes(bytes) => pushed.push(bytes.as_bytes()),
-            // Small numbers, which some scripts take.
+            // Some scripts take small integers, which are pushed by opcodes.
             Instruction::Op(_) => pushed.push(&[]),
         }
     }
@@ -55,12 +58,13 @@ fn spent_by_script(script_sig: &Script, has_no_witness: bool) -> Option<Destinat
     }
 }
 
-/// Whether it is an ECDSA signature in DER, with its hash type, or one of Schnorr on Bitcoin Cash.
+/// Returns whether `bytes` look like a DER ECDSA signature with its sighash type, or a Bitcoin Cash
+/// Schnorr signature.
 fn is_signature(bytes: &[u8]) -> bool {
     (bytes.first() == Some(&0x30) && (9..=73).contains(&bytes.len())) || bytes.len() == 65
 }
 
-/// Whether it is a public key, compressed or not (SEC 1, section 2.3.3).
+/// Returns whether `bytes` look like a public key, compressed or not (SEC 1, section 2.3.3).
 fn is_key(bytes: &[u8]) -> bool {
     matches!((bytes.first(), bytes.len()), (Some(2 | 3), 33) | (Some(4), 65))
 }

@@ -1,6 +1,8 @@
-//! Builds the unsigned transaction of an [`Intent`] and a [`CoinSelection`] for a multisig wallet.
+//! Builds the unsigned transactions of a multisig wallet: payments (from an [`Intent`] and a
+//! [`CoinSelection`]), RBF fee bumps, cancellations, and BIP 322 messages.
 //!
-//! Replacements and cancellations have the same UTXOs, with the proofs of their amounts.
+//! A fee bump or cancellation reuses the original's inputs, along with the previous transactions
+//! that prove their amounts.
 
 use super::{
     super::{
@@ -21,9 +23,10 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
-/// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
-/// outputs in the order of BIP 69. `previous` returns the whole transaction that created a UTXO,
-/// which only P2WSH wallets need.
+/// Builds an unsigned payment: version 2, no lock time, signaling RBF (BIP 125), with inputs and
+/// outputs in BIP 69 order.
+///
+/// `previous` returns the raw transaction that created a UTXO. Only P2WSH wallets need it.
 pub fn build(
     chain: &'static Chain,
     descriptor: &Descriptor,
@@ -37,7 +40,7 @@ pub fn build(
     build_with(chain, descriptor, &plan.inputs, outputs, change, previous)
 }
 
-/// Builds the transaction that spends these UTXOs and has these outputs.
+/// Builds and validates the transaction that spends `utxos` to `outputs`.
 pub(super) fn build_with(
     chain: &'static Chain,
     descriptor: &Descriptor,
@@ -62,8 +65,8 @@ pub(super) fn build_with(
     });
     let returns = returns.collect();
     let built = UnsignedTx { chain, descriptor: descriptor.clone(), transaction, spent, returns };
-    // Reading verifies the amounts of the UTXOs, which building doesn't. So a wrong transaction is
-    // refused here, and not by signers when it is in the log.
+    // Parsing verifies the UTXO amounts, which building doesn't. The round trip rejects a bad
+    // transaction here, rather than at the signers after it is in the event log.
     let bytes = built.to_bytes();
     let actual = bytes.as_slice().len();
     if actual > MAX_LOGGED_BYTES {
@@ -73,7 +76,8 @@ pub(super) fn build_with(
 }
 
 impl UnsignedTx {
-    /// The transaction that cosigners sign for a text (BIP 322). No chain accepts it.
+    /// Returns the virtual transaction that cosigners sign for a message (BIP 322). It is invalid
+    /// on every chain.
     pub fn for_message(sender: Sender<'_>, text: &str) -> Result<Self, TransactionError> {
         let descriptor = CosignerSet::from_key(sender.key).map_err(bad)?.descriptor;
         Self::for_text(Chain::for_network(sender.network)?, descriptor, sender.from, text)
@@ -93,6 +97,7 @@ impl UnsignedTx {
     }
 }
 
+/// Looks up the transaction that created `utxo`, verifies its txid, and strips its witnesses.
 fn previous_transaction(
     utxo: &Utxo,
     previous: &impl Fn(&OutPoint) -> Option<Bytes>,
@@ -106,18 +111,18 @@ fn previous_transaction(
     if transaction.compute_txid() != expected.txid {
         return Err(refuse());
     }
-    // The id doesn't commit to witnesses, so they prove nothing and only take space.
+    // The txid doesn't commit to witnesses, so they prove nothing and only take up space.
     for input in &mut transaction.input {
         input.witness.clear();
     }
     Ok(transaction)
 }
 
-/// Litecoin's nodes mark a transaction that takes coins out of the extension block with a special
-/// flag (LIP 2), and add an empty field after its outputs. Neither is part of its id, so both are
-/// removed. Returns other bytes unchanged.
+/// Strips the MWEB flag (LIP 2) and the empty field after the outputs, which Litecoin nodes add to
+/// a transaction that pays out of the extension block. Neither is part of the txid. Other
+/// transactions are returned unchanged.
 fn without_extension(raw: &[u8]) -> Vec<u8> {
-    // After the version come the marker 0 and the flag, which is 8 here and 1 in other transactions.
+    // The version is followed by the marker 0 and the flag, which is 8 for MWEB and 1 for segwit.
     if let Some((version, [0, 8, rest @ ..])) = raw.split_first_chunk::<4>()
         && let Some(([inner @ .., 0], lock_time)) = rest.split_last_chunk::<4>()
     {
@@ -127,14 +132,14 @@ fn without_extension(raw: &[u8]) -> Vec<u8> {
 }
 
 impl UnsignedTx {
-    /// The maximum weight after signing.
+    /// Returns the maximum weight after signing. `None` on overflow.
     pub fn weight(&self) -> Option<WeightUnits> {
         let outputs = self.transaction.output.iter();
         let scripts: Vec<usize> = outputs.map(|paid| paid.script_pubkey.len()).collect();
         weight_with(self.descriptor.input_weight(), self.transaction.input.len(), &scripts)
     }
 
-    /// The fee rate of the transaction.
+    /// Returns the fee rate at the maximum weight, rounded down.
     pub fn rate(&self) -> Option<SatPerKvb> {
         rate(self.weight()?, self.fee().ok()?)
     }
@@ -153,15 +158,15 @@ impl UnsignedTx {
         Some(encode::serialize(previous).into())
     }
 
-    /// Builds a transaction with the same UTXOs and other outputs.
+    /// Builds a transaction with the same inputs and different outputs.
     fn with_outputs(&self, outputs: Vec<TxOut>, change: AddressPath) -> Result<Self, BuildError> {
         let previous = |utxo: &OutPoint| self.previous(utxo);
         build_with(self.chain, &self.descriptor, &self.utxos(), outputs, change, previous)
     }
 }
 
-/// Replaces a payment by the same one with a higher fee (BIP 125), which the change or the payment
-/// pays for.
+/// Builds an RBF fee bump (BIP 125): the same payment with a higher fee, which comes out of the
+/// change or, with `subtract_fee`, the payment.
 pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
@@ -185,7 +190,8 @@ pub fn replace(
     Ok(earlier.with_outputs(outputs, change)?)
 }
 
-/// Returns everything that `earlier` spends to `change`. Only one of the two can confirm.
+/// Builds a cancellation, which double-spends the inputs of `earlier` to `change`. Only one of the
+/// two can confirm.
 pub fn cancel(
     earlier: &UnsignedTx,
     change: AddressPath,

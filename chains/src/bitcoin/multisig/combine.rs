@@ -1,4 +1,8 @@
-//! Combines the signatures of cosigners into a signed transaction, after verifying each.
+//! Verifies the signatures of a multisig wallet's cosigners, and combines them into a signed
+//! transaction.
+//!
+//! Signatures arrive either directly or in a PSBT. A cosigner is identified by its *place*: the
+//! zero-based index of its key in the wallet's descriptor. *m* is the descriptor's threshold.
 
 use super::{
     super::{DecodeError, Ownership, message::encode_witness},
@@ -22,41 +26,48 @@ use strongroom_domain::{AddressPath, Bytes};
 /// What one cosigner signs for one input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct InputPayload {
-    /// For ECDSA with low *s* on P2WSH (BIP 143, sighash all), for BIP 340 on P2TR (BIP 342,
-    /// default sighash).
+    /// The signature hash. On P2WSH it is signed with low-*s* ECDSA (BIP 143, `SIGHASH_ALL`), and
+    /// on P2TR with BIP 340 Schnorr (BIP 342, default sighash).
     pub digest: [u8; 32],
-    /// The public key of the signature, compressed.
+    /// The compressed public key that must sign.
     pub key: [u8; 33],
-    /// The path below the cosigner's extended key. Ignored for a fixed key.
+    /// The derivation path below the cosigner's extended key. Ignored for a fixed key.
     pub path: AddressPath,
 }
 
-/// One cosigner's signatures.
+/// One cosigner's signatures for all inputs of a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartialSignatures {
-    /// The cosigner's place among the descriptor's keys, from 0.
+    /// The zero-based index of the cosigner's key in the descriptor.
     pub place: usize,
-    /// One for each input: `r ‖ s` with low *s*, or BIP 340.
+    /// One signature per input: ECDSA as `r ‖ s` with low *s*, or BIP 340 Schnorr.
     pub signatures: Vec<[u8; 64]>,
 }
 
+/// Why cosigners' signatures were rejected or could not be combined.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CombineError {
-    /// A signature is another key's, or for another message.
+    /// A cosigner supplied the wrong number of signatures, or one that doesn't verify.
     #[error("cosigner {place}: expected a valid signature for each of the {inputs} inputs")]
     Partial {
-        /// From 0.
+        /// The zero-based index of the cosigner's key in the descriptor.
         place: usize,
         inputs: usize,
     },
+    /// Fewer cosigners signed than the threshold.
     #[error("{actual} cosigners signed; expected at least {needed}")]
     TooFew { actual: usize, needed: usize },
+    /// The PSBT is malformed or has an invalid signature.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The PSBT is for a different transaction.
     #[error("the PSBT contains another transaction")]
     AnotherTransaction,
+    /// The PSBT has no cosigner's complete set of signatures.
     #[error("no cosigner signed all inputs in this PSBT")]
     NoSignatures,
+    /// The raw transaction isn't this one, with exactly `needed` valid signatures per input.
     #[error(
         "the bytes are not this transaction with the signatures of {needed} cosigners in each input"
     )]
@@ -64,8 +75,8 @@ pub enum CombineError {
 }
 
 impl UnsignedTx {
-    /// What the cosigner at `place` signs, in the order of the inputs. Empty if the place doesn't
-    /// exist.
+    /// Returns what the cosigner at `place` must sign, in input order. Empty if there is no such
+    /// place.
     pub fn payloads(&self, place: usize) -> Vec<InputPayload> {
         let digests = self.digests();
         let each = self.spent.iter().zip(digests).filter_map(|(spent, digest)| {
@@ -75,7 +86,8 @@ impl UnsignedTx {
         each.collect()
     }
 
-    /// What every cosigner signs, in the order of the inputs, with the path below each one's key.
+    /// Returns the hashes that every cosigner signs, in input order, each with its derivation path.
+    /// Fails if an input isn't the wallet's.
     pub(in super::super) fn signing_payloads(
         &self,
         owns: Ownership<'_>,
@@ -85,8 +97,8 @@ impl UnsignedTx {
         Ok(each.map(|(spent, hash)| SigningPayload::from_hash(Some(spent.path), hash)).collect())
     }
 
-    /// Whether `signature` is that of the cosigner at `place` for this input. `digests` is the
-    /// result of [`Self::digests`], which is expensive, because each digest covers all inputs.
+    /// Verifies the signature of the cosigner at `place` for one input. `digests` is the result of
+    /// [`Self::digests`], passed in because it is expensive: each digest covers all inputs.
     pub(super) fn verifies(
         &self,
         place: usize,
@@ -100,7 +112,7 @@ impl UnsignedTx {
             .is_some_and(|(key, digest)| script_type.verifies(key, digest, signature))
     }
 
-    /// Checks that a cosigner's signatures are valid, one for each input.
+    /// Checks that a cosigner supplied exactly one valid signature for each input.
     pub fn check_partial(&self, partial: &PartialSignatures) -> Result<(), CombineError> {
         let place = partial.place;
         let inputs = self.spent.len();
@@ -112,11 +124,11 @@ impl UnsignedTx {
         if is_valid { Ok(()) } else { Err(CombineError::Partial { place, inputs }) }
     }
 
-    /// Reads the signatures in a PSBT that a cosigner returned, of every cosigner who signed all
-    /// inputs. Uses nothing else of the PSBT, except to check that it has this transaction.
+    /// Extracts from a returned PSBT the signatures of every cosigner that signed all inputs. The
+    /// rest of the PSBT is ignored, except to check that it is for this transaction.
     pub fn partials(&self, psbt: &[u8]) -> Result<Vec<PartialSignatures>, CombineError> {
         let psbt = deserialize(psbt)?;
-        // Comes first, because verifying signatures of another transaction would be expensive.
+        // Checked first, to avoid the cost of verifying another transaction's signatures.
         if psbt.unsigned_tx != self.transaction {
             return Err(CombineError::AnotherTransaction);
         }
@@ -132,7 +144,7 @@ impl UnsignedTx {
         if partials.is_empty() { Err(CombineError::NoSignatures) } else { Ok(partials) }
     }
 
-    /// The PSBT with these signatures, for the next cosigner.
+    /// Returns the PSBT with these signatures added, to pass to the next cosigner.
     pub fn psbt_with(&self, partials: &[PartialSignatures]) -> Result<Bytes, CombineError> {
         let mut psbt = self.psbt();
         for partial in partials {
@@ -142,15 +154,16 @@ impl UnsignedTx {
         Ok(psbt.serialize().into())
     }
 
-    /// The signed transaction, with the signatures of the first *m* of these cosigners.
+    /// Verifies all signatures, and returns the transaction signed by the *m* cosigners with the
+    /// lowest places.
     pub fn combine(&self, partials: &[PartialSignatures]) -> Result<SignedTx, CombineError> {
         Ok(SignedTx::from(&self.signed(partials)?))
     }
 
-    /// The signature of the text of [`Self::of_message`], from those of the first *m* of these
-    /// cosigners.
+    /// Like [`Self::combine`], for a transaction from [`Self::for_message`]. Returns the BIP 322
+    /// signature.
     pub fn combine_message(&self, partials: &[PartialSignatures]) -> Result<String, CombineError> {
-        // There is one input.
+        // A message's transaction has exactly one input.
         let inputs = self.signed(partials)?.input;
         Ok(inputs.iter().map(|input| encode_witness(&input.witness)).collect())
     }
@@ -177,9 +190,9 @@ impl UnsignedTx {
         Ok(signed)
     }
 
-    /// Checks that `raw` is this transaction with valid signatures of *m* cosigners in each input,
-    /// in the form that [`Self::combine`] writes. Other software may use different cosigners for
-    /// different inputs.
+    /// Checks that `raw` is this transaction with exactly *m* valid signatures per input, encoded
+    /// as [`Self::combine`] would. Inputs may have different cosigners, because other software can
+    /// finalize a transaction that way.
     pub fn check_signed(&self, raw: &Bytes) -> Result<SignedTx, CombineError> {
         let needed = self.descriptor.threshold();
         let refuse = || CombineError::NotThisTransaction { needed };
@@ -203,8 +216,8 @@ impl UnsignedTx {
         Some(SignedTx::from(&signed)).filter(|signed| signed.raw == *raw).ok_or_else(refuse)
     }
 
-    /// The cosigners that signed an input, with their signatures, from its witness. On P2TR the
-    /// signatures aren't verified.
+    /// Extracts the places and signatures of an input's cosigners from its witness. On P2TR the
+    /// signatures are not verified.
     pub(super) fn signers(
         &self,
         index: usize,
@@ -215,7 +228,7 @@ impl UnsignedTx {
         let count = spent.scripts.keys.len();
         match self.descriptor.script_type() {
             ScriptType::P2wsh => {
-                // Without the empty element at the start, and the script at the end.
+                // Skip the leading dummy element and the trailing witness script.
                 let items = witness.len().checked_sub(2)?;
                 let signatures = witness.iter().skip(1).take(items).map(|item| {
                     let parsed = ecdsa::Signature::from_slice(item).ok()?;
@@ -240,15 +253,14 @@ impl UnsignedTx {
         }
     }
 
-    /// The witness of an input with these signatures, by the cosigners' places.
+    /// Builds an input's witness from signatures keyed by place.
     fn witness(&self, index: usize, signatures: &BTreeMap<usize, [u8; 64]>) -> Witness {
         let mut witness = Witness::new();
         let Some(scripts) = self.spent.get(index).map(|spent| &spent.scripts) else {
             return witness;
         };
         let Some(leaf) = &scripts.leaf else {
-            // CHECKMULTISIG removes one element too many from the stack, which must be empty (BIP
-            // 147).
+            // CHECKMULTISIG pops one extra element, which must be empty (BIP 147).
             witness.push([]);
             let key = |place: &usize| {
                 scripts.keys.get(*place).map(bitcoin::secp256k1::PublicKey::serialize)
@@ -292,7 +304,7 @@ impl UnsignedTx {
         }
     }
 
-    /// The hash that every cosigner signs for each input, in the order of the inputs.
+    /// Returns the signature hash of each input, in input order. It is the same for every cosigner.
     pub(super) fn digests(&self) -> Vec<[u8; 32]> {
         let utxos: Vec<&TxOut> = self.spent.iter().map(|spent| &spent.output).collect();
         let prevouts = Prevouts::All(&utxos);

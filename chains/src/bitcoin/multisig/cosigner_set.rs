@@ -1,5 +1,9 @@
-//! Finds out which signer or cosigner holds which key of a multisig wallet's descriptor. The
-//! descriptor sorts its keys as text, so a key's place in it can be another than in the request.
+//! Builds a multisig wallet's descriptor from its key ceremony, and maps each key in it to its
+//! holder.
+//!
+//! A holder is either a Strongroom signer, or an external cosigner such as a hardware wallet. A
+//! key's *place* is its zero-based index in the descriptor. The descriptor sorts its keys as
+//! strings, so places can differ from the order in the request.
 
 use super::{
     super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, ScriptType,
@@ -13,32 +17,43 @@ use strongroom_domain::{
     policy::Label,
 };
 
-/// The descriptor of a multisig key, and the holders of its keys by place. Places count from 0.
+/// A multisig key's descriptor, and the zero-based index (place) of each holder's key in it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CosignerSet {
+    /// The wallet's output descriptor.
     pub descriptor: Descriptor,
+    /// The place of each Strongroom signer's key.
     pub signers: BTreeMap<SignerId, usize>,
-    /// Cosigners without a signer process.
+    /// The place of each external cosigner's key, by name. These run no signer process.
     pub cosigners: BTreeMap<Label, usize>,
 }
 
+/// Why a [`CosignerSet`] could not be built.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CosignerSetError {
+    /// The key's protocol is not a multisig protocol.
     #[error("a {} key has no cosigners", protocol.name())]
     Protocol { protocol: Protocol },
+    /// A signer's key expression is missing, invalid or not canonical.
     #[error("signer {signer} published no valid key expression: {reason}")]
     Signer { signer: SignerId, reason: String },
+    /// An external cosigner's key expression is invalid.
     #[error("the key of cosigner {name}: {reason}")]
     Cosigner { name: Label, reason: KeyExpressionError },
+    /// An external cosigner's key expression is valid but not canonical. `right` is the canonical
+    /// form.
     #[error("the key of cosigner {name} is not in its canonical form: write {right}")]
     NotCanonical { name: Label, right: Box<KeyExpression> },
+    /// The keys and the threshold don't form a valid descriptor.
     #[error(transparent)]
     Descriptor(#[from] DescriptorError),
+    /// The descriptor rebuilt from the keys differs from the one in the event log.
     #[error("the descriptor in the log doesn't match the keys of the cosigners")]
     WrongDescriptor,
 }
 
-/// The kind of output of a multisig key.
+/// Returns the script type of a multisig protocol, or `None` for other protocols.
 pub const fn script_type(protocol: Protocol) -> Option<ScriptType> {
     match protocol {
         Protocol::MultisigP2wsh => Some(ScriptType::P2wsh),
@@ -55,8 +70,8 @@ pub const fn script_type(protocol: Protocol) -> Option<ScriptType> {
 }
 
 impl CosignerSet {
-    /// Builds the descriptor at the end of a ceremony, from the keys that its participants published, and those
-    /// of the requested cosigners.
+    /// Builds the descriptor at the end of a key ceremony, from the keys that the participating
+    /// signers published and those of the external cosigners.
     pub fn from_ceremony(
         plan: &CeremonyPlan,
         published: &BTreeMap<SignerId, Bytes>,
@@ -73,7 +88,8 @@ impl CosignerSet {
         let cosigner_keys = cosigners.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let keys = [signer_keys.as_slice(), &cosigner_keys].concat();
         let descriptor = Descriptor::new(script_type, plan.threshold.into(), keys)?;
-        // The descriptor has every key, so no place is missing.
+        // The descriptor contains every key, so `filter_map` drops nothing and the zips stay
+        // aligned.
         let place = |key: &KeyExpression| descriptor.keys().iter().position(|other| other == key);
         let signers = plan.participants.iter().copied().zip(signer_keys.iter().filter_map(place));
         let names = cosigners.iter().map(|cosigner| cosigner.name.clone());
@@ -81,7 +97,8 @@ impl CosignerSet {
         Ok(Self { signers: signers.collect(), cosigners, descriptor })
     }
 
-    /// Builds the descriptor of an existing key again, and compares it with the one in the log.
+    /// Rebuilds the descriptor of an existing key, and verifies that it matches the one in the
+    /// event log.
     pub fn from_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
         let cosigner_set =
             Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
@@ -92,17 +109,18 @@ impl CosignerSet {
         }
     }
 
-    /// The name of the cosigner at a place, if no signer holds the key.
+    /// Returns the name of the external cosigner at `place`, if there is one.
     pub fn name(&self, place: usize) -> Option<&Label> {
         self.cosigners.iter().find(|(_, own_place)| **own_place == place).map(|(name, _)| name)
     }
 
+    /// Returns the signer at `place`, if there is one.
     pub fn signer(&self, place: usize) -> Option<SignerId> {
         self.signers.iter().find(|(_, own_place)| **own_place == place).map(|(signer, _)| *signer)
     }
 }
 
-/// Parses the key that a signer published. Refuses another spelling than the canonical one.
+/// Parses the key expression that a signer published. Rejects any noncanonical form.
 fn published_key(bytes: Option<&Bytes>) -> Result<KeyExpression, String> {
     let text = str::from_utf8(bytes.ok_or("nothing yet")?.as_slice())
         .map_err(|error| error.to_string())?;
@@ -110,7 +128,7 @@ fn published_key(bytes: Option<&Bytes>) -> Result<KeyExpression, String> {
     if key.to_string() == text { Ok(key) } else { Err("not in its canonical spelling".to_owned()) }
 }
 
-/// Parses a cosigner's key. Refuses another spelling than the canonical one.
+/// Parses an external cosigner's key expression (BIP 380). Rejects any noncanonical form.
 pub fn expression(cosigner: &Cosigner) -> Result<KeyExpression, CosignerSetError> {
     let name = || cosigner.name.clone();
     let refuse = |reason| CosignerSetError::Cosigner { name: name(), reason };
@@ -122,8 +140,8 @@ pub fn expression(cosigner: &Cosigner) -> Result<KeyExpression, CosignerSetError
     }
 }
 
-/// Reads an unsigned transaction of this key's wallet. Builds the descriptor again from the keys in
-/// the log, because the transaction could contain another one.
+/// Parses an unsigned transaction of this key's wallet. The descriptor embedded in the transaction
+/// is untrusted, so it must equal the one rebuilt from the keys in the event log.
 pub(in super::super) fn for_wallet(
     chain: &'static Chain,
     key: &ActiveKey,

@@ -1,5 +1,8 @@
-//! The descriptor of a multisig wallet (BIP 380, 383, 386, 387, 389). It contains everything that
-//! is needed to watch the wallet, and each wallet has exactly one.
+//! Output descriptors of multisig wallets (BIP 380, 383, 386, 387, 389).
+//!
+//! Each multisig wallet has exactly one [`Descriptor`], which holds everything needed to watch it.
+//! The server and the signers derive the wallet's addresses and scripts from it. A cosigner's
+//! *place* is the index of its key in the descriptor.
 
 use super::{
     super::{BuildError, Chain, Destination, WeightUnits},
@@ -12,25 +15,26 @@ use miniscript::{DescriptorPublicKey, descriptor::checksum::desc_checksum};
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, str::FromStr};
 use strongroom_domain::{Address, AddressPath};
 
-/// How many cosigners a wallet may have.
+/// The permitted number of cosigners.
 const COSIGNERS: RangeInclusive<usize> = 3..=10;
 
-/// Outpoint 36, empty script 1, sequence 4, each byte counting 4 (BIP 141).
+/// The weight of an input's non-witness data: outpoint (36 bytes), empty script (1) and sequence
+/// (4), at 4 weight units per byte (BIP 141).
 const OUTSIDE_WITNESS: u64 = 4 * 41;
-/// A DER signature with low *s* has at most 71 bytes, the sighash type 1, the length before them 1.
+/// A length prefix, a low-*s* DER signature (at most 71 bytes) and the sighash type byte.
 const ECDSA_SIGNATURE: u64 = 1 + 72;
-/// BIP 340 without a sighash type, and the length before it.
+/// A length prefix and a BIP 340 signature without a sighash type byte.
 const SCHNORR_SIGNATURE: u64 = 1 + 64;
-/// The control block of a single leaf (BIP 341): version, internal key, and the length before them.
+/// A length prefix and the control block of a single-leaf tree: version and internal key (BIP 341).
 const CONTROL_BLOCK: u64 = 1 + 33;
 
-/// The kind of output that a multisig wallet has.
+/// The output script type of a multisig wallet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScriptType {
     /// `wsh(sortedmulti(m,…))`: ECDSA signatures and a witness script.
     P2wsh,
-    /// `tr(NUMS,multi_a(m,…))`: BIP 340 signatures and a tapscript. `NUMS` ("nothing up my sleeve") is the point that
-    /// BIP 341 calls H. Nobody has its private key, so nobody can spend by key path.
+    /// `tr(NUMS,multi_a(m,…))`: BIP 340 signatures and a tapscript. `NUMS` ("nothing up my sleeve")
+    /// is BIP 341's point H. Its private key is unknown, which disables key-path spending.
     P2tr,
 }
 
@@ -44,52 +48,68 @@ impl ScriptType {
     }
 }
 
-/// A wallet that *m* of *n* cosigners control: from 2 of 3 to 9 of 10. *m* is below *n*, so that
-/// the loss of one key loses no funds.
+/// The descriptor of an *m*-of-*n* wallet, from 2-of-3 to 9-of-10.
+///
+/// *m* is always less than *n*, so losing a single key never loses funds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Descriptor {
     script_type: ScriptType,
     threshold: u8,
-    /// Sorted as text.
+    /// Sorted by their string form.
     keys: Vec<KeyExpression>,
 }
 
+/// Why a descriptor is invalid or unsupported.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DescriptorError {
+    /// The descriptor is malformed, or is not one of the two supported forms.
     #[error(
         "expected `wsh(sortedmulti(m,…))` or `tr({NUMS},multi_a(m,…))` with the cosigners' keys, \
          each extended key followed by `/<0;1>/*`: {reason}"
     )]
     Shape { reason: String },
+    /// A key expression is invalid.
     #[error("key {place}: {reason}")]
     Key {
-        /// From 1.
+        /// The key's position in the descriptor, starting at 1.
         place: usize,
         reason: KeyExpressionError,
     },
+    /// The threshold or the number of cosigners is out of range.
     #[error(
         "{threshold} of {cosigners}: expected 3 to 10 cosigners, of whom at least 2 but not all must sign"
     )]
     Count { threshold: usize, cosigners: usize },
-    /// The cosigner would count twice.
+    /// A key appears twice, so its cosigner would count twice toward the threshold.
     #[error("two cosigners have the same key")]
     SameKey,
+    /// All keys are fixed, so the wallet would have only one address.
     #[error("no cosigner has an extended key: every address would be the same")]
     OneAddress,
+    /// The BIP 380 checksum is missing or incorrect.
     #[error("the checksum is missing or wrong: expected `#` and 8 characters at the end (BIP 380)")]
     Checksum,
+    /// Several descriptors were given, but they are not the receive and change descriptors of one
+    /// wallet.
     #[error(
         "the descriptors belong to different wallets: expected one descriptor, or that of receiving \
          addresses (`/0/*`) and that of change (`/1/*`)"
     )]
     Pair,
-    /// Another order of keys makes another wallet.
-    #[error("the keys are not sorted as text: with multi_a, another order makes another wallet")]
+    /// The keys of a `multi_a` descriptor are not sorted. Reordering them would change the
+    /// addresses.
+    #[error("the keys are not sorted as strings: with multi_a, the order determines the addresses")]
     Order,
 }
 
 impl Descriptor {
-    /// Makes the descriptor of a wallet. The keys may come in any order.
+    /// Creates a descriptor from keys in any order.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the threshold or key count is out of range, a key is duplicated, or no key is an
+    /// extended key.
     pub fn new(
         script_type: ScriptType,
         threshold: usize,
@@ -99,7 +119,7 @@ impl Descriptor {
         let is_allowed = COSIGNERS.contains(&cosigners) && threshold >= 2 && threshold < cosigners;
         let valid_threshold = u8::try_from(threshold).ok().filter(|_| is_allowed);
         let threshold = valid_threshold.ok_or(DescriptorError::Count { threshold, cosigners })?;
-        // BIP 340 ignores the sign, so keys that differ only in it are the same key.
+        // BIP 340 keys are x-only, so keys that differ only in parity are duplicates.
         let distinct: BTreeSet<_> =
             keys.iter().map(|key| key.material().into_iter().skip(1).collect::<Vec<_>>()).collect();
         if distinct.len() != cosigners {
@@ -112,8 +132,10 @@ impl Descriptor {
         Ok(Self { script_type, threshold, keys })
     }
 
-    /// Reads a descriptor with its checksum from a user or a file. Software without BIP 389
-    /// writes two descriptors, for receiving addresses and for change, each on its own line.
+    /// Parses a checksummed descriptor supplied by a user or read from a file.
+    ///
+    /// Also accepts separate receive and change descriptors, one per line, as exported by software
+    /// without BIP 389 support.
     pub fn import(text: &str) -> Result<Self, DescriptorError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         match lines.map(without_checksum).collect::<Result<Vec<_>, _>>()?.as_slice() {
@@ -130,56 +152,61 @@ impl Descriptor {
         }
     }
 
+    /// Returns the wallet's output script type.
     pub const fn script_type(&self) -> ScriptType {
         self.script_type
     }
 
-    /// *m*, the number of cosigners that must sign.
+    /// Returns *m*, the number of cosigners that must sign.
     pub fn threshold(&self) -> usize {
         self.threshold.into()
     }
 
-    /// The cosigners' keys, in the order of their places.
+    /// Returns the cosigners' keys, indexed by place.
     pub fn keys(&self) -> &[KeyExpression] {
         &self.keys
     }
 
-    /// The descriptor with its checksum, for wallets of this network. Covers both branches (BIP
-    /// 389).
+    /// Returns the checksummed multipath descriptor (BIP 389), for import into wallet software on
+    /// `network`.
     pub fn export(&self, network: NetworkKind) -> String {
         with_checksum(&self.text(network, "<0;1>"))
     }
 
-    /// The descriptors of receiving addresses and of change, for software without BIP 389.
+    /// Returns separate receive and change descriptors, for software without BIP 389 support.
     pub fn export_branches(&self, network: NetworkKind) -> [String; 2] {
         ["0", "1"].map(|branch| with_checksum(&self.text(network, branch)))
     }
 
-    /// An address of the wallet. `None` from index 2^31 on.
+    /// Derives the wallet's address at `path`. Returns `None` if the index is 2^31 or higher.
     pub fn address(&self, chain: &Chain, path: AddressPath) -> Option<Address> {
         Destination::from_script(&self.scripts(path)?.output)?.address(chain).ok()
     }
 
-    /// The maximum weight of an input with *m* signatures. An estimate that is too low would make the fee rate too low.
+    /// Returns the maximum weight of an input with *m* signatures. It must be an upper bound, or
+    /// transactions would fall short of their target fee rate.
     #[expect(clippy::arithmetic_side_effects, reason = "there are at most ten cosigners")]
     pub(crate) fn input_weight(&self) -> WeightUnits {
         let threshold = u64::from(self.threshold);
         let cosigners = u64::try_from(self.keys.len()).unwrap_or_default();
-        // Each key takes 34 bytes: on P2WSH its length and 33 bytes, on P2TR its length, 32 bytes and an opcode.
+        // Each key takes 34 bytes: a push and 33 bytes on P2WSH; a push, 32 bytes and an opcode on
+        // P2TR.
         let keys = 34 * cosigners;
         let (script, other_items) = match self.script_type {
-            // The script also has m, n and the opcode. CHECKMULTISIG takes an extra, empty item.
+            // The script adds m, n and CHECKMULTISIG, which also pops an empty dummy item.
             ScriptType::P2wsh => (keys + 3, threshold * ECDSA_SIGNATURE + 1),
-            // The script also has m and the comparison. Each missing signature is an empty item.
+            // The script adds m and NUMEQUAL. Each absent signature is an empty witness item.
             ScriptType::P2tr => {
                 (keys + 2, threshold * SCHNORR_SIGNATURE + (cosigners - threshold) + CONTROL_BLOCK)
             }
         };
         let script_length = if script < 0xfd { 1 } else { 3 };
-        // The number of items in the witness takes one byte.
+        // The witness item count takes one byte.
         WeightUnits(OUTSIDE_WITNESS + 1 + other_items + script_length + script)
     }
 
+    /// Derives the scripts of the address at `path`. Returns `None` if a key can't be derived
+    /// there.
     pub(super) fn scripts(&self, path: AddressPath) -> Option<Scripts> {
         let public_key = |key: &KeyExpression| key.at(path).map(|(public_key, _source)| public_key);
         let keys = self.keys.iter().map(public_key).collect::<Option<_>>()?;
@@ -190,8 +217,8 @@ impl Descriptor {
         self.scripts(path).ok_or(BuildError::NoKey { path })
     }
 
-    /// The path of the address that these key sources belong to. One known source is enough,
-    /// because all keys of an address have the same path. Doesn't check that the address has these
+    /// Infers an address path from a PSBT's key origins. One recognized origin is enough, because
+    /// all keys of an address share the path. Does not verify that the address really has these
     /// keys.
     pub(super) fn path_of<'a>(
         &self,
@@ -200,6 +227,7 @@ impl Descriptor {
         sources.find_map(|source| self.keys.iter().find_map(|key| key.path_of(source)))
     }
 
+    /// Formats the descriptor without a checksum, appending `/{branches}/*` to each extended key.
     fn text(&self, network: NetworkKind, branches: &str) -> String {
         let key = |key: &KeyExpression| match key {
             KeyExpression::Extended { .. } => format!(",{}/{branches}/*", key.text(network)),
@@ -221,11 +249,11 @@ fn without_checksum(text: &str) -> Result<&str, DescriptorError> {
 }
 
 fn with_checksum(text: &str) -> String {
-    // Never fails, because the character set has all characters that we write.
+    // Can't fail: we only emit characters from the checksum's character set.
     desc_checksum(text).map_or_else(|_| text.to_owned(), |sum| format!("{text}#{sum}"))
 }
 
-/// The form in the log: for the mainnet, without a checksum.
+/// Formats the descriptor as the event log stores it: with mainnet keys and no checksum.
 impl fmt::Display for Descriptor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(NetworkKind::Main, "<0;1>"))
@@ -235,7 +263,7 @@ impl fmt::Display for Descriptor {
 impl FromStr for Descriptor {
     type Err = DescriptorError;
 
-    /// Reads a descriptor without a checksum, for any network.
+    /// Parses a descriptor that has no checksum. Accepts both mainnet and testnet keys.
     fn from_str(text: &str) -> Result<Self, DescriptorError> {
         let refuse = |reason: &str| DescriptorError::Shape { reason: reason.to_owned() };
         let (script_type, inner) = if let Some(inner) = text.strip_prefix("wsh(sortedmulti(") {
@@ -243,7 +271,7 @@ impl FromStr for Descriptor {
         } else if let Some(inner) = text.strip_prefix("tr(") {
             let inner = inner.strip_prefix(NUMS);
             let inner = inner.ok_or_else(|| {
-                refuse("its internal key is not BIP 341's NUMS point H, so somebody may be able to spend by key path")
+                refuse("its internal key is not BIP 341's NUMS point H, so a key-path spend may be possible")
             })?;
             let inner = inner.strip_prefix(",multi_a(");
             (ScriptType::P2tr, inner.ok_or_else(|| refuse("its script is not multi_a"))?)
@@ -260,11 +288,12 @@ impl FromStr for Descriptor {
         let keys = (1..).zip(parts).map(|(place, part)| parse_key(place, part));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let descriptor = Self::new(script_type, threshold.into(), keys.clone())?;
-        // The script of sortedmulti is the same for every order, and other wallets write their own.
+        // `sortedmulti` yields the same script for any key order, and other wallets export their
+        // own order, so only `multi_a` is checked.
         if script_type == ScriptType::P2tr && keys != descriptor.keys {
             return Err(DescriptorError::Order);
         }
-        // An independent parser must also accept the descriptor.
+        // Cross-check with an independent parser.
         miniscript::Descriptor::<DescriptorPublicKey>::from_str(&descriptor.to_string())
             .and_then(|descriptor| descriptor.sanity_check())
             .map_err(|error| DescriptorError::Shape { reason: error.to_string() })?;
@@ -272,6 +301,8 @@ impl FromStr for Descriptor {
     }
 }
 
+/// Parses one key of a descriptor, including its derivation suffix. `place` starts at 1, and is
+/// used only in errors.
 fn parse_key(place: usize, part: &str) -> Result<KeyExpression, DescriptorError> {
     let refuse = |what: &str| Err(DescriptorError::Shape { reason: format!("key {place} {what}") });
     if part.ends_with("/0/*") || part.ends_with("/1/*") {

@@ -1,5 +1,8 @@
-//! A cosigner's public key in a descriptor (BIP 380): an extended key with its origin, or a single
-//! key of a device that can't derive any.
+//! Key expressions (BIP 380): a cosigner's public key as it appears in a multisig descriptor.
+//!
+//! A key is either an extended key with its origin, or a fixed key on a device that can't derive
+//! children. [`KeyExpression::import`] also accepts the SLIP-132 formats that hardware wallets
+//! export.
 
 use super::{
     super::{Chain, SECP},
@@ -14,47 +17,54 @@ use bitcoin::{
 use std::{fmt, str::FromStr};
 use strongroom_domain::{AddressPath, Branch};
 
-/// A cosigner's public key, without the derivation steps after it.
+/// A cosigner's public key, without the descriptor's derivation suffix.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyExpression {
-    /// An extended key (BIP 32), with a child for each address. Always stored in the mainnet's
-    /// form. [`KeyExpression::text`] converts it.
+    /// An extended key (BIP 32), which has a child key for each address. Always stored with mainnet
+    /// version bytes; [`KeyExpression::text`] converts it for other networks.
     Extended {
-        /// Of the master key.
+        /// The master key's fingerprint.
         fingerprint: Fingerprint,
         /// The path from the master key to `xpub`.
         origin: DerivationPath,
+        /// The extended public key.
         xpub: Xpub,
     },
-    /// One compressed key for all addresses.
+    /// A single compressed key, used for every address.
     Fixed(PublicKey),
 }
 
+/// Why a key expression was rejected.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum KeyExpressionError {
+    /// The input is an extended private key.
     #[error("this is a private key: use the public key, and delete the private one from this host")]
     Private,
+    /// The input is malformed.
     #[error(
         "expected `[<fingerprint>/<path>]<xpub or tpub>` or a compressed public key in hex: {reason}"
     )]
     Form { reason: &'static str },
-    /// The device showed its key for other addresses.
+    /// The key's SLIP-132 prefix is for a different script type or network.
     #[error("`{prefix}` keys are for {purpose}: expected {expected} on the wallet's network")]
     Purpose { prefix: &'static str, purpose: &'static str, expected: &'static str },
+    /// The origin path doesn't match the depth or child number encoded in the extended key.
     #[error(
         "the origin has {steps} steps, but the extended key has depth {depth}: expected the origin of this key"
     )]
     Origin { steps: usize, depth: u8 },
 }
 
-/// A way to write extended public keys, which their first letters show.
+/// A serialization format for extended public keys, identified by its prefix.
 struct Format {
     prefix: &'static str,
     version: [u8; 4],
+    /// What the format is meant for, as shown in error messages.
     purpose: &'static str,
-    /// The multisig wallets that can use the key.
+    /// The multisig script types that accept this format.
     script_types: &'static [ScriptType],
-    /// The coin types (SLIP-44) of the networks that can use the key. Any if empty.
+    /// The SLIP-44 coin types of the networks that accept this format. Empty means any network.
     coin_types: &'static [u32],
 }
 
@@ -73,8 +83,9 @@ impl Format {
 const MULTISIG: &[ScriptType] = &[ScriptType::P2wsh, ScriptType::P2tr];
 const P2WSH: &[ScriptType] = &[ScriptType::P2wsh];
 
-/// BIP 32, "Serialization format", and SLIP-132, "Registered HD version bytes". Testnets also take
-/// the mainnets' formats, because our own programs print `xpub` everywhere.
+/// The known formats, from BIP 32, "Serialization format", and SLIP-132, "Registered HD version
+/// bytes". Testnets also accept mainnet formats, because our own tools print `xpub` on every
+/// network.
 static FORMATS: [Format; 13] = [
     Format::new("xpub", 0x0488_b21e, "any wallet", MULTISIG, &[]),
     Format::new("tpub", 0x0435_87cf, "testnets", MULTISIG, &[1]),
@@ -92,8 +103,15 @@ static FORMATS: [Format; 13] = [
 ];
 
 impl KeyExpression {
-    /// Reads a key as its owner gets it from a device, for a wallet on one of these networks. Many devices
-    /// write extended keys in the formats of SLIP-132, which say what the key is for.
+    /// Parses a key as exported by a device, for a wallet on one of `networks`.
+    ///
+    /// Many devices export SLIP-132 formats, whose prefix encodes the key's purpose. These are
+    /// converted to `xpub`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the key is private or malformed, or if its prefix doesn't suit `script_type` and at
+    /// least one of `networks`.
     pub fn import(
         text: &str,
         script_type: ScriptType,
@@ -120,7 +138,7 @@ impl KeyExpression {
         text.replace(key, &base58::encode_check(&bytes)).parse()
     }
 
-    /// The key in a descriptor for this kind of network: `xpub…` or `tpub…`.
+    /// Formats the key for a descriptor, as `xpub…` or `tpub…` depending on `kind`.
     pub fn text(&self, kind: NetworkKind) -> String {
         match self {
             Self::Fixed(key) => key.to_string(),
@@ -135,16 +153,18 @@ impl KeyExpression {
         }
     }
 
-    /// Whether each address has its own key.
+    /// Returns whether this is an extended key, which derives a different child for each address.
     pub const fn derives(&self) -> bool {
         matches!(self, Self::Extended { .. })
     }
 
-    /// The key of an address, and its source (master key and path) for a PSBT. `None` from index 2^31 on.
+    /// Derives the public key at `path`, along with its PSBT key origin (master fingerprint and
+    /// full path). Returns `None` for an extended key if the index is 2^31 or higher.
     pub(super) fn at(&self, path: AddressPath) -> Option<(PublicKey, KeySource)> {
         match self {
             Self::Fixed(key) => {
-                // A key's fingerprint is the start of its hash (BIP 32, "Key identifiers").
+                // A fingerprint is the first 4 bytes of the key's HASH160 (BIP 32, "Key
+                // identifiers").
                 let [a, b, c, d, ..] = hash160::Hash::hash(&key.serialize()).to_byte_array();
                 let source = (Fingerprint::from([a, b, c, d]), DerivationPath::master());
                 Some((*key, source))
@@ -157,7 +177,7 @@ impl KeyExpression {
         }
     }
 
-    /// The path of the address that a key source leads to, if it is a child of this key.
+    /// Returns the address path of a PSBT key origin, if the origin names a child of this key.
     pub(super) fn path_of(&self, (from, path): &KeySource) -> Option<AddressPath> {
         let Self::Extended { fingerprint, origin, .. } = self else { return None };
         let own: &[ChildNumber] = origin.as_ref();
@@ -171,7 +191,7 @@ impl KeyExpression {
         (from == fingerprint).then_some(AddressPath { branch, index: *index })
     }
 
-    /// The public key without its origin, to find duplicates.
+    /// Returns the bare public key, for detecting duplicates.
     pub(super) fn material(&self) -> [u8; 33] {
         match self {
             Self::Fixed(key) => key.serialize(),
@@ -179,34 +199,35 @@ impl KeyExpression {
         }
     }
 
-    /// The entry in the PSBT's global fields (BIP 174, `PSBT_GLOBAL_XPUB`), which some devices
-    /// need.
+    /// Returns the key's `PSBT_GLOBAL_XPUB` entry (BIP 174), which some devices require.
     pub(super) fn global(&self, network: NetworkKind) -> Option<(Xpub, KeySource)> {
         let Self::Extended { fingerprint, origin, xpub } = self else { return None };
         Some((Xpub { network, ..*xpub }, (*fingerprint, origin.clone())))
     }
 }
 
-/// Recognizes private keys by their prefix: `xprv`, `tprv` and similar ones, and Litecoin's `Ltpv`. Looks at
-/// nothing else, because the letters can occur anywhere in a public key.
+/// Detects extended private keys by prefix: `xprv`, `tprv` and the like, and Litecoin's `Ltpv`.
+/// Only the prefix is inspected, because those letters can occur anywhere in a public key.
 fn is_private(text: &str) -> bool {
     let key = text.rsplit_once(']').map_or(text, |(_, key)| key);
     matches!(key.get(1..4), Some("prv" | "tpv"))
 }
 
-/// Decodes an extended key. Base58 takes quadratic time, and such a key has 111 characters.
+/// Decodes an extended key, which has 111 characters. The length is checked first because base58
+/// decoding takes quadratic time.
 fn decode(key: &str) -> Option<Vec<u8>> {
     base58::decode_check(Some(key).filter(|key| key.len() <= 112)?).ok()
 }
 
-/// The two derivation steps after an extended key.
+/// Returns the `branch/index` derivation steps for `path`, or `None` if the index is 2^31 or
+/// higher.
 pub(super) fn steps(path: AddressPath) -> Option<[ChildNumber; 2]> {
     let branch = path.branch.number();
     let index = ChildNumber::from_normal_idx(path.index).ok()?;
     Some([ChildNumber::Normal { index: branch }, index])
 }
 
-/// The form in the log, which is that of the mainnet.
+/// Formats the key as the event log stores it, with mainnet version bytes.
 impl fmt::Display for KeyExpression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(NetworkKind::Main))
@@ -216,7 +237,7 @@ impl fmt::Display for KeyExpression {
 impl FromStr for KeyExpression {
     type Err = KeyExpressionError;
 
-    /// Accepts `h`, `H` and `'` for hardened steps, and keys of main and testnets.
+    /// Parses a mainnet or testnet key. Hardened steps may be marked with `h`, `H` or `'`.
     fn from_str(text: &str) -> Result<Self, KeyExpressionError> {
         let refuse = |reason| KeyExpressionError::Form { reason };
         if is_private(text) {
@@ -249,7 +270,7 @@ impl FromStr for KeyExpression {
         };
         let xpub = decode(key).and_then(|bytes| Xpub::decode(&bytes).ok());
         let xpub = xpub.ok_or_else(|| refuse("no extended public key follows the origin"))?;
-        // An extended key contains its depth and its last step, which reveal a wrong origin.
+        // An extended key encodes its own depth and child number, so check the origin against them.
         let last = origin.into_iter().last().copied().unwrap_or(ChildNumber::Normal { index: 0 });
         if usize::from(xpub.depth) != origin.len() || last != xpub.child_number {
             return Err(KeyExpressionError::Origin { steps: origin.len(), depth: xpub.depth });

@@ -1,10 +1,12 @@
-//! Multisig wallets: *m* of *n* cosigners must sign, each with their own key. Supports P2WSH (BIP
-//! 141, keys sorted as in BIP 67) and P2TR by script path (BIP 341, BIP 342).
+//! On-chain *m*-of-*n* multisig wallets, in which each cosigner holds an independent key.
 //!
-//! A [`Descriptor`] (BIP 380) is enough to watch such a wallet, or to spend from it without
-//! Strongroom. For a payment, [`build`] an [`UnsignedTx`], send its PSBT (BIP 174, 370, 371) or its
-//! [payloads](UnsignedTx::payloads) to the cosigners, [read](UnsignedTx::partials) their signatures
-//! from the returned PSBTs, and [`combine`](UnsignedTx::combine) *m* of them.
+//! Supports P2WSH (BIP 141, with keys sorted per BIP 67) and script-path P2TR (BIP 341, BIP 342).
+//!
+//! A [`Descriptor`] (BIP 380) is enough to watch such a wallet, or to build spends from it without
+//! Strongroom. To make a payment, [`build`](fn@build) an [`UnsignedTx`], send its PSBT (BIP 174,
+//! 370, 371) or its [payloads](UnsignedTx::payloads) to the cosigners,
+//! [extract](UnsignedTx::partials) their signatures from the returned PSBTs, and
+//! [`combine`](UnsignedTx::combine) *m* of them.
 
 mod build;
 mod combine;

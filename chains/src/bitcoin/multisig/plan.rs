@@ -1,6 +1,8 @@
-//! Plans the first payment of a multisig wallet. Cosigners of a P2WSH wallet need the whole
-//! transactions that created the UTXOs, because nothing else proves the amounts. So between
-//! [`Selected::new`] and [`Selected::build`] the caller asks a node for them.
+//! Plans the first attempt (candidate transaction) of a transfer from a multisig wallet.
+//!
+//! P2WSH cosigners need the full previous transaction of each input, because nothing else proves
+//! the input amounts. Planning therefore takes two steps: the server calls [`Selected::new`],
+//! fetches those transactions from a node, and passes them to [`Selected::build`].
 
 use super::{
     super::{
@@ -17,7 +19,7 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 
-/// A payment whose UTXOs and fee are chosen, but whose transaction isn't built yet.
+/// A multisig payment after coin selection, before its transaction is built.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Selected {
     descriptor: Descriptor,
@@ -25,7 +27,7 @@ pub struct Selected {
 }
 
 impl Selected {
-    /// Selects the UTXOs for the current fees.
+    /// Runs coin selection for `request` at the current fee rates.
     pub fn new(
         payer: &Payer,
         request: &TransferRequest,
@@ -38,13 +40,21 @@ impl Selected {
         Ok(Self { descriptor, plan })
     }
 
-    /// The UTXOs for which [`Self::build`] needs the whole transactions that created them. Empty
-    /// for Taproot, whose signatures commit to all amounts.
+    /// Returns the UTXOs whose previous transactions [`Self::build`] needs. Empty for Taproot,
+    /// whose signatures commit to all input amounts.
     pub fn unproven(&self) -> &[Utxo] {
         let needed = UnsignedTx::needs_previous(self.descriptor.script_type());
         if needed { &self.plan.inputs } else { &[] }
     }
 
+    /// Builds the unsigned transaction, and returns it with the UTXOs to reserve.
+    ///
+    /// `previous` maps each UTXO in [`Self::unproven`] to the raw transaction that created it.
+    ///
+    /// # Errors
+    ///
+    /// [`PlanError::NotYet`] if a previous transaction is missing or wrong, and
+    /// [`PlanError::Impossible`] for any other failure.
     pub fn build(
         self,
         request: &TransferRequest,
@@ -54,7 +64,7 @@ impl Selected {
         let previous = |outpoint: &OutPoint| previous.get(outpoint).cloned();
         let built = build(chain, &self.descriptor, &request.intent, &self.plan, CHANGE, previous);
         let unsigned = built.map_err(|error| {
-            // The node returned a wrong transaction.
+            // The node returned the wrong transaction, so a retry may succeed.
             if let BuildError::NoPrevious { .. } = error {
                 return PlanError::not_yet(error);
             }

@@ -1,5 +1,9 @@
-//! Reads PSBTs from outside: from a cosigner, a device or another wallet with the same descriptor.
-//! Uses only the transaction, the proofs of its UTXOs, and signatures that verify.
+//! Parses untrusted multisig PSBTs from a cosigner, a hardware wallet, or other wallet software
+//! with the same descriptor.
+//!
+//! Only the transaction, the proofs of its input amounts, and signatures that verify are taken from
+//! the PSBT. Scripts are always rederived from the descriptor. A cosigner's *place* is the index of
+//! its key in the descriptor.
 
 use super::{
     super::{
@@ -16,57 +20,71 @@ use bitcoin::{
 };
 use std::collections::BTreeMap;
 
-/// A transaction with the signatures that cosigners have made so far.
+/// A multisig transaction with the cosigner signatures collected so far.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartlySigned {
+    /// The transaction, without signatures.
     pub unsigned: UnsignedTx,
+    /// The verified signatures, keyed by the cosigner's place and then by input index.
     pub signatures: Signatures,
 }
 
-/// Verified signatures by the cosigner's place and by input.
+/// Verified signatures, keyed by the cosigner's place and then by input index.
 pub(super) type Signatures = BTreeMap<usize, BTreeMap<usize, [u8; 64]>>;
 
+/// Why a multisig PSBT was rejected. `input` fields are zero-based input indices.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Refused, because the library that reads version 2 allocates as much memory as the file
-    /// requires.
+    /// The PSBT is version 2, which is rejected because the library that parses it lets the file
+    /// dictate how much memory is allocated.
     #[error(
         "this is a PSBT of version 2 (BIP 370): save it as version 0 (BIP 174), which Bitcoin Core, \
          Sparrow and hardware wallets write too"
     )]
     Version,
+    /// The PSBT or its transaction is malformed.
     #[error(transparent)]
     Decode(#[from] DecodeError),
+    /// The proprietary field that holds the descriptor is missing or is not UTF-8.
     #[error("the PSBT lacks the field with its descriptor, which Strongroom writes")]
     NoDescriptor,
+    /// The embedded descriptor is invalid.
     #[error(transparent)]
     Descriptor(#[from] DescriptorError),
-    /// Without the transaction the amount could be a lie, and the difference would go to the fee
-    /// (BIP 174).
+    /// An input lacks its previous transaction. Its stated amount could then be false, and the
+    /// difference would go to the fee (BIP 174).
     #[error(
-        "input {input} lacks the whole transaction that it spends from: without it nobody can tell \
-         the fee"
+    "input {input} lacks the whole transaction that it spends from, so the fee can't be \
+    verified"
     )]
     NoPrevious { input: usize },
+    /// An input's previous transaction or witness UTXO doesn't match the output that it spends.
     #[error("input {input} comes with another transaction or output than the one that it spends")]
     WrongPrevious { input: usize },
+    /// An input can't be shown to belong to the descriptor.
     #[error(
-        "input {input} is not shown to be on an address of this descriptor: expected the paths of its \
-         keys, which a PSBT lacks that is finalized or has nothing but signatures"
+    "input {input} is not shown to be on an address of this descriptor: expected the paths of its \
+    keys, which finalized and signature-only PSBTs omit"
     )]
     Foreign { input: usize },
+    /// The lock time is a timestamp, or an input's sequence is below `0xfffffffd`, the range that
+    /// includes relative time locks.
     #[error("input {input} or the lock time delays the transaction: expected no time locks")]
     Waits { input: usize },
+    /// An input or signature uses a sighash type other than `SIGHASH_ALL` (`SIGHASH_DEFAULT` on
+    /// Taproot).
     #[error("input {input} asks for another sighash type: expected one that signs everything")]
     Sighash { input: usize },
+    /// A signature is invalid, or is not from a cosigner.
     #[error("input {input} has a signature that no cosigner made for this transaction")]
     Signature { input: usize },
-    /// BIP 174 asks signers to compare the scripts.
+    /// An input's script differs from the descriptor's. BIP 174 requires signers to check this.
     #[error("input {input} has another script than the descriptor's for its address")]
     Script { input: usize },
 }
 
-/// Reads a PSBT with its fields in any order, because other software has its own.
+/// Deserializes a PSBT. Fields may be in any order, because other software orders them differently.
 pub(super) fn deserialize(bytes: &[u8]) -> Result<Psbt, ReadError> {
     if bytes.len() > MAX_BYTES {
         return Err(DecodeError::TooLong { actual: bytes.len() }.into());
@@ -82,7 +100,12 @@ pub(super) fn deserialize(bytes: &[u8]) -> Result<Psbt, ReadError> {
 }
 
 impl PartlySigned {
-    /// Reads a PSBT from any source. All of its inputs must belong to this descriptor.
+    /// Parses and validates a PSBT from any source.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless every input belongs to `descriptor`, every input amount is proven, and every
+    /// signature verifies.
     pub fn read(
         chain: &'static Chain,
         descriptor: &Descriptor,
@@ -93,8 +116,8 @@ impl PartlySigned {
         check_inputs(&transaction)?;
         let is_locked_by_height = transaction.lock_time.is_block_height();
         for (input, spend) in transaction.input.iter().enumerate() {
-            // Wallets set the lock time to the current height, so that miners gain nothing by
-            // undoing the last block. So a height is accepted, and a time isn't.
+            // Wallets set the lock time to the current height to discourage fee sniping, so a
+            // height is accepted. A timestamp is not.
             if !is_locked_by_height || spend.sequence < Sequence::ENABLE_RBF_NO_LOCKTIME {
                 return Err(ReadError::Waits { input });
             }
@@ -121,8 +144,8 @@ impl PartlySigned {
 }
 
 impl UnsignedTx {
-    /// The valid signatures in a PSBT of this transaction. A finalized input has them in its
-    /// witness.
+    /// Extracts and verifies the signatures in a PSBT of this transaction, including those in the
+    /// witnesses of finalized inputs. Fails if any is invalid.
     pub(super) fn signatures(&self, psbt: &Psbt) -> Result<Signatures, ReadError> {
         let mut verified = Signatures::new();
         let digests = self.digests();
@@ -165,7 +188,7 @@ impl UnsignedTx {
     }
 }
 
-/// Reads the output that an input spends, and verifies it as far as the kind of signature needs.
+/// Returns the output that an input spends, verified as far as the script type requires.
 fn read_spent(
     descriptor: &Descriptor,
     input: usize,
@@ -174,7 +197,7 @@ fn read_spent(
 ) -> Result<Spent, ReadError> {
     let foreign = || ReadError::Foreign { input };
     let needs_previous = UnsignedTx::needs_previous(descriptor.script_type());
-    // The amount must be proven, or the fee could be higher than it seems.
+    // The amount must be proven, or the fee could be higher than it appears.
     let output = match (&fields.non_witness_utxo, &fields.witness_utxo) {
         (Some(previous), stated_output) => {
             let output =
@@ -188,7 +211,7 @@ fn read_spent(
         (None, Some(stated_output)) if !needs_previous => stated_output,
         (None, _) => return Err(ReadError::NoPrevious { input }),
     };
-    // With another sighash type, somebody could change the transaction after cosigners signed it.
+    // Any other sighash type would let an attacker modify the transaction after it is signed.
     let signs_everything = match fields.sighash_type {
         None => true,
         Some(kind) if needs_previous => kind == PsbtSighashType::from(EcdsaSighashType::All),
@@ -197,7 +220,7 @@ fn read_spent(
     if !signs_everything {
         return Err(ReadError::Sighash { input });
     }
-    // The PSBT only says where its keys are. The scripts come from the descriptor.
+    // The PSBT supplies only the derivation path. The scripts come from the descriptor.
     let tap = fields.tap_key_origins.values().map(|(_, source)| source);
     let path =
         descriptor.path_of(fields.bip32_derivation.values().chain(tap)).ok_or_else(foreign)?;
@@ -210,13 +233,15 @@ fn read_spent(
         return Err(ReadError::Script { input });
     }
     let mut previous = fields.non_witness_utxo.clone().filter(|_| needs_previous);
-    // The id doesn't commit to witnesses, so they prove nothing and only take space.
+    // The txid doesn't commit to witnesses, so they prove nothing. Strip them to save space.
     for spend in previous.iter_mut().flat_map(|previous| &mut previous.input) {
         spend.witness.clear();
     }
     Ok(Spent { output: output.clone(), path, scripts, previous })
 }
 
+/// Returns the output that `spends` refers to, or `None` if `previous` has a different txid or no
+/// such output.
 fn spent_output(previous: &Transaction, spends: OutPoint) -> Option<&TxOut> {
     let number = usize::try_from(spends.vout).ok()?;
     previous.output.get(number).filter(|_| previous.compute_txid() == spends.txid)

@@ -1,4 +1,7 @@
-//! The scripts of a multisig address.
+//! Builds the output script and the witness script or tapscript of a multisig address.
+//!
+//! [`super::Descriptor`] derives the cosigners' keys for an address, and passes them to
+//! [`scripts`].
 
 use super::{super::SECP, ScriptType};
 use bitcoin::{
@@ -9,23 +12,24 @@ use bitcoin::{
     taproot::{ControlBlock, LeafVersion, TaprootBuilder},
 };
 
-/// BIP 341's point H, SHA-256 of the generator's uncompressed encoding. Nobody knows its discrete
-/// logarithm, so nobody can spend by key path.
+/// BIP 341's "nothing up my sleeve" point H: the SHA-256 of the generator's uncompressed encoding.
+/// Its discrete logarithm is unknown, so using it as the internal key disables key-path spending.
 pub(super) const NUMS: &str = "50929b74c1a04954b78b4b6035e97a5e078a5a0f28ec96d547bfee9ace803ac0";
 
+/// The scripts and keys of one multisig address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Scripts {
-    /// The script of the output.
+    /// The `scriptPubKey`.
     pub(super) output: ScriptBuf,
-    /// The witness script or tapscript, which counts the signatures.
+    /// The witness script or tapscript that enforces the threshold.
     pub(super) script: ScriptBuf,
-    /// Only for Taproot.
+    /// `Some` only for Taproot.
     pub(super) leaf: Option<Leaf>,
-    /// By the cosigner's place in the descriptor.
+    /// The address's public keys, in descriptor order.
     pub(super) keys: Vec<PublicKey>,
 }
 
-/// The only leaf of a Taproot output.
+/// The single leaf of a Taproot output's script tree.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Leaf {
     pub(super) internal: XOnlyPublicKey,
@@ -33,8 +37,8 @@ pub(super) struct Leaf {
     pub(super) control: ControlBlock,
 }
 
-/// The scripts of an address that *m* of these keys control. The keys are in the descriptor's
-/// order. Never `None` for the numbers of a [`super::Descriptor`].
+/// Builds the scripts of an address that `threshold` of `keys` can spend from. `keys` must be in
+/// descriptor order. Never returns `None` within the limits that [`super::Descriptor`] enforces.
 pub(super) fn scripts(
     script_type: ScriptType,
     threshold: u8,

@@ -1,5 +1,8 @@
-//! An unsigned transaction of a multisig wallet, and its PSBT (BIP 174, BIP 371). All inputs of an
-//! [`UnsignedTx`] belong to its descriptor.
+//! The unsigned transaction of a multisig wallet, and its PSBT encoding (BIP 174, BIP 371).
+//!
+//! The event log stores the transaction as a canonical PSBT with the wallet's descriptor in a
+//! proprietary field. [`UnsignedTx::parse`] accepts only that form; [`PartlySigned::read`] handles
+//! PSBTs from other software.
 
 use super::{
     super::{Chain, DecodeError, Destination, Ownership, decode, outpoint, psbt::check_form},
@@ -14,38 +17,43 @@ use bitcoin::{
 };
 use strongroom_domain::{Address, AddressPath, Amount, Bytes, Txid, wallet::OutPoint};
 
-/// More than a transaction of ours with the signatures of all cosigners.
+/// The size limit for an external PSBT. Larger than any of ours with all cosigners' signatures.
 pub(super) const MAX_BYTES: usize = 4_000_000;
 
-/// The limit for a transaction in the log, which writes bytes as hex in an entry of at most 1 MiB.
+/// The size limit for a transaction in the event log, which hex-encodes bytes in entries of at most
+/// 1 MiB.
 pub(crate) const MAX_LOGGED_BYTES: usize = 515_000;
 
+/// An unsigned multisig transaction whose inputs all belong to its descriptor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsignedTx {
     pub(super) chain: &'static Chain,
     pub(super) descriptor: Descriptor,
     pub(super) transaction: Transaction,
-    /// In the order of the inputs.
+    /// The UTXO spent by each input, in input order.
     pub(super) spent: Vec<Spent>,
-    /// In the order of the outputs. `None` for an output that doesn't return to the wallet.
+    /// For each output, its path and scripts if it pays back to the wallet, and `None` otherwise.
     pub(super) returns: Vec<Option<(AddressPath, Scripts)>>,
 }
 
-/// A spent UTXO.
+/// The UTXO that an input spends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Spent {
     pub(super) output: TxOut,
     pub(super) path: AddressPath,
     pub(super) scripts: Scripts,
-    /// The transaction that created the UTXO. Only for P2WSH, whose signatures commit only to the
-    /// amount of their own input, so a signer could be lied to about the others and pay them as a
-    /// fee.
+    /// The transaction that created the UTXO. Needed only for P2WSH, where a signature commits only
+    /// to its own input's amount: an attacker could understate the other inputs and make the signer
+    /// overpay the fee.
     pub(super) previous: Option<Transaction>,
 }
 
 impl UnsignedTx {
-    /// Reads a transaction from the log. Refuses everything that [`super::build`] would not have
-    /// written.
+    /// Parses a transaction from the event log.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless `bytes` are in the canonical form that [`build`](fn@super::build) produces.
     pub fn parse(chain: &'static Chain, bytes: &[u8]) -> Result<Self, ReadError> {
         if bytes.len() > MAX_LOGGED_BYTES {
             return Err(DecodeError::TooLong { actual: bytes.len() }.into());
@@ -63,31 +71,33 @@ impl UnsignedTx {
         Ok(unsigned)
     }
 
-    /// Whether bytes from the log are a multisig transaction, and not one of a single key.
+    /// Returns whether `bytes` from the event log are a multisig PSBT rather than a single-key one.
     pub fn is_multisig(bytes: &[u8]) -> bool {
         Psbt::deserialize(bytes)
             .is_ok_and(|psbt| psbt.proprietary.contains_key(&descriptor_field()))
     }
 
-    /// The PSBT without signatures.
+    /// Serializes the transaction as a canonical PSBT without signatures.
     pub fn to_bytes(&self) -> Bytes {
         self.psbt().serialize().into()
     }
 
+    /// Returns the parameters of the transaction's network.
     pub const fn chain(&self) -> &'static Chain {
         self.chain
     }
 
+    /// Returns the descriptor of the spending wallet.
     pub const fn descriptor(&self) -> &Descriptor {
         &self.descriptor
     }
 
-    /// The transaction's id. Signatures don't change it (BIP 141).
+    /// Returns the txid, which signing doesn't change (BIP 141).
     pub fn id(&self) -> Txid {
         self.transaction.compute_txid().to_string().into()
     }
 
-    /// The UTXOs that the transaction spends, in the order of its inputs.
+    /// Returns the outpoints that the transaction spends, in input order.
     pub fn spends(&self) -> impl Iterator<Item = OutPoint> + '_ {
         self.transaction.input.iter().map(|input| outpoint::from_bitcoin(input.previous_output))
     }
@@ -96,17 +106,18 @@ impl UnsignedTx {
         &self.transaction
     }
 
-    /// The outputs that the transaction spends, in the order of its inputs.
+    /// Returns the outputs that the transaction spends, in input order.
     pub(in super::super) fn utxos_spent(&self) -> impl Iterator<Item = &TxOut> {
         self.spent.iter().map(|spent| &spent.output)
     }
 
-    /// The block from which on the transaction can confirm. 0 for all that Strongroom builds.
+    /// Returns the lock time as a block height. It is 0 for every transaction that Strongroom
+    /// builds.
     pub fn lock_time(&self) -> u32 {
         self.transaction.lock_time.to_consensus_u32()
     }
 
-    /// The PSBT with everything that devices need to find their keys and recognize change.
+    /// Builds the PSBT, with everything that a device needs to find its keys and recognize change.
     pub(super) fn psbt(&self) -> Psbt {
         let keys = self.descriptor.keys().iter();
         Psbt {
@@ -120,8 +131,8 @@ impl UnsignedTx {
         }
     }
 
-    /// The fields that show an address of the wallet: its script, and its keys with their origins and paths, by which a
-    /// device finds its own.
+    /// Returns the PSBT fields that describe a wallet address: its script, and the key origins by
+    /// which a device identifies its own key.
     fn address_fields(&self, path: AddressPath, scripts: &Scripts) -> psbt::Output {
         let keys = self.descriptor.keys().iter().filter_map(|key| key.at(path));
         let mut fields = psbt::Output::default();
@@ -164,37 +175,46 @@ impl UnsignedTx {
         fields
     }
 
-    /// Whether signatures commit only to their own input's amount (segwit version 0), so that
-    /// signers need the previous transactions.
+    /// Returns whether signers need the full previous transactions. That is the case for SegWit v0,
+    /// where a signature commits only to its own input's amount.
     pub(super) fn needs_previous(script_type: ScriptType) -> bool {
         script_type == ScriptType::P2wsh
     }
 }
 
-/// The field with the descriptor in our PSBTs. Other software ignores it (BIP 174, "Proprietary use
-/// type").
+/// Returns the key of the PSBT field that holds the descriptor. Other software ignores the field
+/// (BIP 174, "Proprietary use type").
 pub(super) fn descriptor_field() -> ProprietaryKey {
     ProprietaryKey { prefix: b"strongroom".to_vec(), subtype: 0, key: Vec::new() }
 }
 
-/// An output as humans read it.
+/// A transaction output, decoded for display.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Output {
+    /// The address that the output pays.
     pub address: Address,
+    /// The amount, in base units.
     pub amount: Amount,
+    /// Whether the output leaves the wallet.
     pub kind: OutputKind,
 }
 
+/// Whether an output is a payment or returns to the wallet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OutputKind {
-    /// Pays somebody. Every output counts as a payment unless it is proven to return to the wallet.
+    /// A payment. This is the default for any output not proven to return to the wallet.
     Payment,
-    /// Returns to the wallet. The address was derived again from the descriptor.
+    /// An output to the wallet's address at this path, verified by rederiving it from the
+    /// descriptor.
     Own(AddressPath),
 }
 
 impl UnsignedTx {
-    /// All outputs in the transaction's order. Fails if one has no address on this network.
+    /// Returns all outputs in transaction order.
+    ///
+    /// # Errors
+    ///
+    /// [`DecodeError::UnknownScript`] if an output has no address on this network.
     pub fn outputs(&self) -> Result<Vec<Output>, DecodeError> {
         let each = self.transaction.output.iter().zip(&self.returns).enumerate();
         let each = each.map(|(output, (paid, own))| {
@@ -208,12 +228,12 @@ impl UnsignedTx {
         each.collect()
     }
 
-    /// The inputs' sum less the outputs' sum.
+    /// Returns the fee: the sum of the inputs minus the sum of the outputs.
     pub fn fee(&self) -> Result<Amount, DecodeError> {
         decode::fee(self.utxos_spent(), &self.transaction)
     }
 
-    /// Checks that the log has each spent address with the path in the descriptor.
+    /// Verifies that the event log records each input's address as the wallet's, at the same path.
     pub(super) fn check_paths(&self, owns: Ownership<'_>) -> Result<(), DecodeError> {
         for (input, spent) in self.spent.iter().enumerate() {
             let address = self.descriptor.address(self.chain, spent.path);

@@ -1,7 +1,8 @@
-//! Checks the public part of a share's backup. The share is split into shards, and the log has a
-//! commitment: public points by which each officer can check their own shard. Its first point must
-//! be the public share that the key's public data has for this participant. Otherwise the shards restore
-//! something else.
+//! Validates the public commitment of an MPC key share's backup, before the server records it.
+//!
+//! A backup splits the share into shards. The commitment is a list of curve points against which
+//! each security officer can verify their own shard. Its first point must equal the participant's
+//! public share in the key's public package; otherwise the shards would restore a different secret.
 
 use bitcoin::secp256k1::PublicKey;
 use frost_core::keys::VerifyingShare;
@@ -12,24 +13,29 @@ use crate::threshold::{
     frost::{Ed25519, Suite, Taproot, read_package, verifying_share},
 };
 
+/// Why a backup's commitment is invalid.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommitmentError {
+    /// The point at this position, counted from 1, is not on the key's curve.
     #[error("point {0} of the commitment is not a compressed point on the key's curve")]
     Point(usize),
+    /// The first point (`actual`) is not the participant's public share (`expected`).
     #[error(
         "the commitment is to another share: its public point is {actual}, that of participant {participant}'s share is {expected}"
     )]
     OtherShare { participant: u16, expected: Bytes, actual: Bytes },
+    /// The key's public package is unreadable, or has no share for the participant.
     #[error(transparent)]
     Public(#[from] CombineError),
 }
 
-/// Checks that all points of a commitment are on the key's curve, and that the first is the
+/// Checks that every point of a commitment is on the key's curve, and that the first is the
 /// participant's public share.
 ///
-/// For a `dkls23-secp256k1/1` key it checks only the curve, because only signers can read that
-/// key's public package. The number of points is checked by the command that records the backup: it
-/// must be the backup's threshold, which is at least 2.
+/// For a `dkls23-secp256k1/1` key, only the curve is checked, because only signers can parse its
+/// public package. The command that records the backup checks the number of points, which must
+/// equal the backup's threshold (at least 2).
 pub fn check_commitment(
     protocol: Protocol,
     public_package: &Bytes,

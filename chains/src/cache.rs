@@ -1,14 +1,16 @@
-//! Remembers derived keys, because one payment needs the same two or three about ten times.
+//! A bounded, thread-safe memoization cache for derived public keys.
+//!
+//! Processing one payment derives the same two or three keys about ten times.
 
 use std::{
     collections::BTreeMap,
     sync::{PoisonError, RwLock},
 };
 
-/// Limits the cache to about 4 MB, because an entry has up to 250 bytes. A full cache is emptied.
+/// Bounds the cache to about 4 MB, at up to 250 bytes per entry. A full cache is cleared.
 const MAX_ENTRIES: usize = 16_384;
 
-/// The results of a derivation that always gives the same for the same key.
+/// Memoizes a deterministic derivation.
 pub(crate) struct Cache<K, V>(RwLock<BTreeMap<K, V>>);
 
 impl<K: Ord, V: Copy> Cache<K, V> {
@@ -16,8 +18,9 @@ impl<K: Ord, V: Copy> Cache<K, V> {
         Self(RwLock::new(BTreeMap::new()))
     }
 
+    /// Returns the cached value for `key`, calling `derive` on a miss. Errors are not cached.
     pub(crate) fn get<E>(&self, key: K, derive: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
-        // A panic in another thread can't leave half an entry, so the cache can still be used.
+        // Poisoning is harmless: a panic in another thread can't leave a partial entry.
         let cached = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&key).copied();
         if let Some(cached) = cached {
             return Ok(cached);

@@ -1,10 +1,13 @@
-//! Checks that a transaction does what was approved. Signers call [`check`] before they sign, the
-//! server before it asks them, and the audit tool for every signature in the log, so all three
-//! apply the same rules.
+//! Verifies that a transaction does exactly what was approved.
 //!
-//! A transfer can have several attempts. So it isn't enough that each makes the approved payment: at
-//! most one of them may ever take effect, and what failed ones may have cost counts towards the max
-//! fee. [`check_content`] verifies what the server reports in the log afterwards.
+//! Signers call [`check`] before signing, the server calls it before requesting signatures, and the
+//! audit tool calls it for every signature in the event log, so all three apply the same rules.
+//! [`check_content`] verifies the chain data that the server records in the log afterwards.
+//!
+//! A transfer can have several *attempts*, or candidate transactions: the payment, fee bumps, CPFP
+//! children and cancellations. It is not enough for each to be valid on its own. The attempts must
+//! be mutually exclusive, and fees lost to failed ones count toward the max fee. A *batch* is a
+//! transfer that pays several withdrawals, its *members*, in one transaction.
 
 use crate::{
     ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
@@ -25,15 +28,17 @@ use strongroom_domain::{
     wallet::{ConflictKey, Utxo, WalletEvent},
 };
 
-/// A transfer and its wallets, as the log has them. [`check`] looks at the current attempt.
+/// A transfer and its wallets, as recorded in the event log. [`check`] examines the current
+/// attempt.
 #[derive(Clone, Copy, Debug)]
 pub struct TransferContext<'a> {
+    /// The transfer's request and all of its attempts.
     pub attempts: &'a Attempts,
     /// The paying wallet.
     pub wallet: WalletContext<'a>,
-    /// The wallet of ours that must receive the payment, if one must.
+    /// The receiving wallet, if the payment must go to one of our own.
     pub receiver: Option<WalletContext<'a>>,
-    /// The maximum fee of the current attempt if it is a cancellation.
+    /// The fee limit that applies if the current attempt is a cancellation.
     pub max_cancellation_fee: Amount,
 }
 
@@ -42,12 +47,17 @@ pub struct TransferContext<'a> {
 pub struct CheckedTx {
     /// The messages to sign, in the transaction's order.
     pub sign: Vec<SigningPayload>,
-    /// What stops other attempts from taking effect too. A CPFP child counts with what its parent
-    /// uses, because it can't confirm without its parent.
+    /// What makes this attempt mutually exclusive with the others. A CPFP child takes its parent's
+    /// conflict keys, because it can't confirm without the parent.
     pub conflict_set: ConflictSet,
 }
 
 impl<'a> TransferContext<'a> {
+    /// Looks up `transfer` and its wallets.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the transfer has no attempt, or if one of its wallets or their keys is missing.
     pub fn from_state(state: &'a State, transfer: TransferId) -> Result<Self, Refusal> {
         let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
         let Some(attempts) = attempts else {
@@ -70,19 +80,20 @@ impl<'a> TransferContext<'a> {
         family.decode(&self.wallet, &attempt.unsigned).map_err(mismatch)
     }
 
-    /// Adds the signatures of the wallet's key to the current attempt, after verifying each.
+    /// Verifies the wallet key's signatures and attaches them to the current attempt.
     pub fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, TransactionError> {
         let sender = self.wallet.sender();
         family(sender.network)?.assemble(sender, &self.attempts.current.unsigned, signatures)
     }
 
-    /// What every attempt does that may have been signed, by its number.
+    /// Decodes every attempt that may have been signed, keyed by attempt number.
     pub fn decode_all(&self) -> Result<BTreeMap<u32, DecodedTx>, Refusal> {
         let attempts = all_attempts(self.attempts);
         attempts.map(|attempt| Ok((attempt.attempt, self.decode(attempt)?))).collect()
     }
 
-    /// When no further block can contain any of the attempts any more. `None` if one never expires.
+    /// Returns the time after which none of the attempts can confirm, or `None` if one never
+    /// expires.
     pub(crate) fn final_expiry(&self) -> Result<Option<Timestamp>, Refusal> {
         let mut decoded = self.decode_all()?.into_values();
         let later_expiry = |latest_expiry: Timestamp, attempt: DecodedTx| {
@@ -91,16 +102,18 @@ impl<'a> TransferContext<'a> {
         Ok(decoded.try_fold(Timestamp::EPOCH, later_expiry))
     }
 
-    /// When another attempt can follow. `None` if it needn't wait, because it can use the same UTXOs,
-    /// nonce or new account as the earlier ones.
+    /// Returns the earliest time at which another attempt can be made. `None` means that there is
+    /// no need to wait, because it can reuse the UTXOs, nonce or receipt of the earlier ones.
     pub fn next_at(&self) -> Result<Option<Timestamp>, Refusal> {
         let current = self.decode(&self.attempts.current)?;
         let is_unshared = |used: &ConflictKey| matches!(used, ConflictKey::Transaction(_));
         if current.takes.keys().all(is_unshared) { self.final_expiry() } else { Ok(None) }
     }
 
-    /// What the attempts before this number may have cost without a payment. Otherwise a server could have one
-    /// after the other fail, and spend a wallet's coins on fees.
+    /// Returns the most that the attempts before `attempt` may have cost by failing on chain.
+    ///
+    /// This counts toward the max fee. Otherwise a compromised server could drain a wallet through
+    /// the fees of one failed attempt after another.
     pub fn lost_before(&self, attempt: u32) -> Result<Amount, Refusal> {
         if !self.wallet.active_wallet.network.funds().charges_each_attempt() {
             return Ok(Amount::ZERO);
@@ -111,12 +124,13 @@ impl<'a> TransferContext<'a> {
         sum.ok_or_else(|| mismatch("its attempts cost more than 2^128 base units"))
     }
 
-    /// Something that the current attempt and all others use.
+    /// Returns a conflict key (a UTXO, nonce or receipt) that the current attempt shares with all
+    /// others.
     pub fn shared(&self) -> Result<Option<ConflictKey>, Refusal> {
         Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
     }
 
-    /// The payment that a CPFP child pays for.
+    /// Returns the signed attempt that a CPFP child names as its parent.
     fn parent(&self, parent: u32) -> Result<&'a AttemptAuthorized, Refusal> {
         let signed = self.attempts.complete.get(&parent);
         signed.map(|signed| &signed.authorized).ok_or_else(|| {
@@ -131,8 +145,8 @@ impl<'a> TransferContext<'a> {
         attempt: &AttemptAuthorized,
     ) -> Result<(), Refusal> {
         let request = &self.attempts.request;
-        // An internal transfer that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
-        // wallet's change address, so nobody is paid.
+        // A consolidation has only a change output, and `decode` has already verified that it goes
+        // to the wallet's change address.
         if request.is_consolidation() && decoded.payments.is_empty() {
             return Ok(());
         }
@@ -145,7 +159,7 @@ impl<'a> TransferContext<'a> {
         let approved = Payment { asset: intent.asset, to: to.clone(), amount };
         let mut expected = vec![approved.clone()];
         if request.is_automatic() {
-            // Tokens move along with the native asset of their UTXOs, so the destination gets them too.
+            // Tokens travel with the UTXOs that hold them, so the destination receives them too.
             let tokens = self.wallet.active_wallet.funds.reserved_tokens(intent.transfer);
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             expected.extend(tokens.into_iter().map(payment));
@@ -160,9 +174,10 @@ impl<'a> TransferContext<'a> {
 
     /// Checks that at most one attempt of the transfer can ever confirm.
     ///
-    /// Ignores attempts without complete signatures if transactions never expire: honest signers
-    /// sign only those that spend exactly the reserved funds, and a transfer's reservation never
-    /// changes. Where time must exclude them, the server could hide the signatures of one.
+    /// If transactions never expire, attempts without complete signatures are ignored: honest
+    /// signers only sign attempts that spend exactly the reserved funds, and a transfer's
+    /// reservation never changes. Where exclusion relies on expiry, those attempts count too,
+    /// because the server could be withholding their signatures.
     fn check_exclusive(&self, conflict_set: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
@@ -185,8 +200,8 @@ impl<'a> TransferContext<'a> {
     }
 }
 
-/// Checks that these are the payments of a batch's members, in any order. Two members with the same address and amount
-/// need two outputs.
+/// Checks that `payments` match the batch's members one to one, in any order. Two members with the
+/// same address and amount need two outputs.
 fn check_withdrawals(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Refusal> {
     let asset = batch.intent.asset;
     let mut approved: Vec<_> = batch
@@ -208,8 +223,9 @@ fn check_withdrawals(batch: &TransferRequest, payments: &[Payment]) -> Result<()
     )))
 }
 
-/// Refuses a batch's cancellation without change. Its members must spend that change next (decision 0008). Otherwise a
-/// hidden attempt could pay one of them, and the others' max fees would cover the loss.
+/// Rejects a batch cancellation that has no change output, because the members' next payments must
+/// spend that change (decision 0008). Otherwise a withheld attempt could still pay a member, and
+/// the other members' max fees would cover the loss.
 fn check_leaves_change(
     attempts: &Attempts,
     takes: &BTreeMap<ConflictKey, Amount>,
@@ -247,7 +263,16 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
     }
 }
 
-/// Checks that the current attempt does exactly what was approved. `now` is the reader's own clock.
+/// Checks that the current attempt does exactly what was approved, and returns the messages to
+/// sign.
+///
+/// `now` must come from the caller's own clock.
+///
+/// # Errors
+///
+/// Fails if the transaction's payments differ from the approved ones, its cost exceeds the max fee,
+/// it spends funds that are not reserved for the transfer, it expires too late, or an earlier
+/// attempt could confirm as well.
 pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx, Refusal> {
     let attempts = context.attempts;
     let wallet = context.wallet.active_wallet;
@@ -257,8 +282,8 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         return Err(mismatch("the wallet is on another network"));
     }
     let decoded = context.decode(attempt)?;
-    // Some chains add costs that no field of the transaction limits. The log's fee includes a
-    // reserve for them.
+    // Some chains charge costs that no transaction field caps. On those, the recorded fee includes
+    // a reserve and may exceed the decoded cost.
     let has_room = !intent.network().caps_costs() && decoded.cost < attempt.fee;
     if decoded.cost != attempt.fee && !has_room {
         return Err(mismatch(format!(
@@ -266,7 +291,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
             decoded.cost, attempt.fee
         )));
     }
-    // Checks who is paid. Only a payment, and no cancellation or CPFP child, pays somebody.
+    // Check the recipients. Cancellations and CPFP children must not have any.
     match (attempts.returns, context.receiver) {
         (None, Some(receiver)) if receiver.path_of(&intent.destination).is_none() => {
             let reason =
@@ -276,11 +301,11 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         (None, _) => context.check_payment(&decoded, attempt)?,
         (Some(_), _) if decoded.payments.is_empty() => {}
         (Some(_), _) => {
-            return Err(mismatch("it pays somebody, but must return everything to the wallet"));
+            return Err(mismatch("it makes a payment, but must return everything to the wallet"));
         }
     }
-    // Finds the maximum cost, its max fee, and the funds that the transaction uses. A CPFP child counts
-    // with its parent, because it can't confirm alone.
+    // Determine the worst-case cost, the applicable max fee and the funds spent. A CPFP child is
+    // evaluated together with its parent, because it can't confirm alone.
     let (cost, max_fee, takes) = match attempts.returns {
         Some(ReturnPurpose::Cpfp { parent }) => {
             let parent_attempt = context.parent(parent)?;
@@ -299,7 +324,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         }
         None => (Some(attempt.fee), intent.max_fee, decoded.takes),
     };
-    // The max fee is for all attempts together, so it also covers what failed ones have cost.
+    // The max fee covers all attempts together, including the cost of failed ones.
     let lost = context.lost_before(attempt.attempt)?;
     let total_cost = cost.and_then(|cost| cost.checked_add(lost));
     if total_cost.is_none_or(|cost| cost > max_fee) {
@@ -309,23 +334,27 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         )));
     }
     check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
-    // Other funds may be reserved for other transfers.
+    // Any other funds may be reserved for other transfers.
     if !wallet.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch("it spends other funds than those reserved for this transfer"));
     }
-    // At most one attempt may take effect, or the payee would be paid twice.
+    // At most one attempt may confirm, or the recipient would be paid twice.
     let conflict_set = ConflictSet { uses: takes.into_keys().collect(), expires: decoded.expires };
     conflict_set.check_expiry(now)?;
     context.check_exclusive(&conflict_set, now)?;
     Ok(CheckedTx { sign: decoded.sign, conflict_set })
 }
 
-/// Checks the addresses, transactions and signatures in an entry, which the rules in `domain` can't read. `state` is
-/// the state before the entry, so that the server can refuse one without having to undo it.
+/// Validates the addresses, transactions and signatures in a log entry, which the `domain` crate
+/// can't parse.
 ///
-/// A wallet's address must be one that its key gives, otherwise a payment to a stranger could count as a client's
-/// deposit. A signed transaction must be what its attempt is for. Also checks how a transfer ends, proofs that clients
-/// control addresses, and a wallet's signature in a proof of reserves.
+/// `state` is the state before the entry, so the server can reject an entry without having to undo
+/// it.
+///
+/// A wallet address must derive from the wallet's key, or a payment to an attacker could be
+/// credited as a client's deposit. A signed transaction must match its attempt. This also checks
+/// the commands that end a transfer, clients' proofs of address ownership, and wallet signatures in
+/// a proof of reserves.
 pub fn check_content(
     state: &State,
     command: &Command,
@@ -336,6 +365,7 @@ pub fn check_content(
     events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
 }
 
+/// Validates the chain-specific content of one event. Events without any are accepted.
 fn check_event(
     state: &State,
     stream: Stream,
@@ -346,7 +376,7 @@ fn check_event(
         (stream, event)
     {
         let WalletContext { active_wallet, key, .. } = WalletContext::from_state(state, id)?;
-        // A signer that was built without this family must say so, and not blame the address.
+        // If this build lacks the chain family, report that instead of an address mismatch.
         family(active_wallet.network).map_err(mismatch)?;
         let expected = key_address(key, active_wallet.network, derived.path);
         if expected.is_ok_and(|expected| expected == derived.address) {
@@ -370,7 +400,8 @@ fn check_event(
     } else {
         return Ok(());
     };
-    // A member's event is a copy of its batch's, which is in the same entry and has the transaction.
+    // A member's event mirrors its batch's event, which is in the same entry and carries the
+    // transaction.
     if state.transfers.get(&id).and_then(Transfer::batch).is_some() {
         return Ok(());
     }
@@ -384,9 +415,10 @@ fn check_event(
     })
 }
 
-/// Checks a command that ends a transfer: its transactions have expired, or one of them is final. Then the
-/// command's change must be what that transaction returns to the wallet, an internal transfer must arrive where the
-/// command says, and on networks where payees give a proof of the payment, there must be one.
+/// Validates a command that ends a transfer, by expiry or by confirmation.
+///
+/// On confirmation, the reported change must match the transaction, an internal transfer must
+/// arrive in the reported output, and on networks with proofs of payment the proof must be valid.
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
     if let Command::ExpireAttempts { transfer, .. } = command {
         check_attempts_expired(&TransferContext::from_state(state, *transfer)?, time)
@@ -409,8 +441,10 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
     }
 }
 
-/// Checks that this attempt's transaction returns exactly these UTXOs to the wallet. Otherwise a server could invent
-/// some, and signers would count them as reserves. Or it could leave some out, and signers would never spend them.
+/// Checks that the attempt's transaction returns exactly `change` to the wallet.
+///
+/// Otherwise a compromised server could invent UTXOs, which signers would count as reserves, or
+/// omit some, which signers would then never spend.
 fn check_change(
     context: &TransferContext<'_>,
     attempt: u32,
@@ -429,8 +463,10 @@ fn check_change(
     Err(mismatch(format!("attempt {attempt} does not return these UTXOs to the wallet")))
 }
 
-/// Checks that an internal transfer pays the receiving wallet in this output. Otherwise signers would count an output
-/// that isn't there, or another wallet's, and nobody could spend what really arrived.
+/// Checks that output `vout` of an internal transfer pays the receiving wallet.
+///
+/// Otherwise signers would track a nonexistent output or another wallet's, and the funds that
+/// really arrived would be unspendable.
 fn check_arrival(
     context: &TransferContext<'_>,
     signed: &AttemptSigned,
@@ -448,6 +484,7 @@ fn check_arrival(
     Err(mismatch(format!("output {vout} does not pay the wallet that gets the internal transfer")))
 }
 
+/// Checks that none of the transfer's attempts can still confirm at `time`.
 fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Result<(), Refusal> {
     match context.final_expiry()? {
         Some(final_expiry) if time >= final_expiry => Ok(()),
@@ -460,6 +497,7 @@ fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Res
     }
 }
 
+/// Runs [`check`] on a signed attempt, then verifies its signatures and its recorded txid.
 fn check_attempt(
     context: &TransferContext<'_>,
     attempt: u32,
@@ -470,10 +508,11 @@ fn check_attempt(
     else {
         return Err(mismatch("the log does not have it"));
     };
-    // Puts this attempt in place of the current one, which `check` looks at.
+    // `check` examines the current attempt, so substitute this one.
     let mut attempts = context.attempts.clone();
     (attempts.current, attempts.returns) = (authorized.clone(), *returns);
-    // The policy may have lowered the max fee after the attempt was authorized, so none applies here.
+    // The policy may have lowered the cancellation fee limit since the attempt was authorized, so
+    // none applies here.
     let max_cancellation_fee = Amount::new(u128::MAX);
     check(&TransferContext { attempts: &attempts, max_cancellation_fee, ..*context }, time)?;
     let sender = context.wallet.sender();
@@ -487,8 +526,8 @@ fn check_attempt(
     Ok(())
 }
 
-/// Sets the amounts to zero on networks with accounts. There, a cancellation takes only its fee from
-/// the wallet, and the funds reserved for the payment needn't cover that.
+/// Zeroes the amounts on account-based networks. A cancellation there spends only its fee, which
+/// the payment's reservation doesn't have to cover.
 fn without_cost(takes: BTreeMap<ConflictKey, Amount>) -> BTreeMap<ConflictKey, Amount> {
     let without_amount = |(used, amount)| match used {
         ConflictKey::Nonce(_) | ConflictKey::Receipt(_) | ConflictKey::Transaction(_) => {

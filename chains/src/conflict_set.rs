@@ -1,23 +1,28 @@
-//! Checks that at most one transaction of a transfer can take effect: each uses something that the
-//! earlier ones use too, such as a UTXO, or is signed after they have expired.
+//! Mutual exclusion between the attempts (candidate transactions) of a transfer.
+//!
+//! To prevent a double payment, each attempt must either conflict with the earlier ones, by sharing
+//! a [`ConflictKey`] such as a UTXO or nonce, or be signed only after they have expired.
+//! [`crate::check()`] enforces this before signing.
 
 use crate::DecodedTx;
 use std::collections::BTreeSet;
 use strongroom_domain::{ErrorCode, Refusal, Timestamp, wallet::ConflictKey};
 
-/// The time after its expiry in which a transaction can still get into a block, in seconds. Nodes compare the
-/// expiry with the time of the chain's head, and the newest blocks can be replaced.
+/// How long after its nominal expiry a transaction may still confirm, in seconds. Nodes compare the
+/// expiry with the time of the chain tip, and recent blocks can be reorged.
 const EXPIRY_MARGIN_S: u64 = 600;
 
-/// The longest time until a transaction expires, in seconds. Until then, the next attempt may have to wait.
+/// The longest permitted validity period, in seconds. It bounds how long the next attempt may have
+/// to wait.
 const MAX_VALIDITY_S: u64 = 24 * 3_600;
 
-/// The things that a transaction uses, and its expiry. They show which other transactions it excludes.
+/// A transaction's conflict keys and expiry, which determine the transactions that it excludes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConflictSet {
-    /// Two transactions that share one of these exclude each other.
+    /// The UTXOs, nonce or receipt that it consumes. Two transactions that share one can't both
+    /// confirm.
     pub uses: BTreeSet<ConflictKey>,
-    /// `None` if the transaction never expires.
+    /// The nominal expiry, or `None` if the transaction never expires.
     pub expires: Option<Timestamp>,
 }
 
@@ -28,13 +33,21 @@ impl From<DecodedTx> for ConflictSet {
 }
 
 impl ConflictSet {
-    /// The time after which no new block can contain the transaction. `None` if it never expires.
+    /// Returns the expiry plus the safety margin, after which no new block can include the
+    /// transaction. `None` if it never expires.
     pub(crate) fn final_expiry(&self) -> Option<Timestamp> {
         self.expires.map(|expires| expires.plus_seconds(EXPIRY_MARGIN_S))
     }
 
-    /// Checks that the transaction excludes an earlier attempt, which may have been signed. `now` is the
-    /// caller's own clock.
+    /// Checks that this transaction and `earlier`, which may have been signed, can't both confirm.
+    ///
+    /// `now` must come from the caller's own clock. `attempt` is the earlier attempt's number, for
+    /// the error message.
+    ///
+    /// # Errors
+    ///
+    /// If the two share no conflict key: [`ErrorCode::TimeLock`] until `earlier` has expired, or
+    /// [`ErrorCode::SignerAttemptConflict`] if it never expires.
     pub fn check_excludes(
         &self,
         attempt: u32,
@@ -61,7 +74,7 @@ impl ConflictSet {
         }
     }
 
-    /// Refuses a transaction that would block the transfer for too long.
+    /// Rejects an expiry so distant that it would block the transfer for too long.
     pub(crate) fn check_expiry(&self, now: Timestamp) -> Result<(), Refusal> {
         let latest = now.plus_seconds(MAX_VALIDITY_S);
         match self.expires.filter(|expires| *expires > latest) {
@@ -85,7 +98,7 @@ mod tests {
         ConflictSet { uses: [ConflictKey::Nonce(nonce)].into(), expires }
     }
 
-    /// Attempts conflict if they share something, and an expiry counts after ten minutes.
+    /// Attempts conflict if they share a key. An expiry only counts after a ten-minute margin.
     #[test]
     fn an_attempt_excludes_conflicting_and_long_expired_ones() {
         let next = conflict_set(2, Some(9_000));

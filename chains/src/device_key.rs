@@ -1,8 +1,11 @@
-//! Public keys in devices: in HSMs, which PKCS #11 calls tokens, and in Vault. Their form in the log,
-//! and verification of their signatures. None of this is about tokens on a chain.
+//! Public keys of device-held keys (in a PKCS #11 HSM or in Vault): their event log encoding and
+//! signature verification.
 //!
-//! Each signature has one valid form: ECDSA needs a low *s*, Ed25519 is checked strictly, and
-//! RSA is PSS with SHA-256 and a salt of 32 bytes.
+//! The chain families also use [`DevicePublicKey::verifies`] as a general ECDSA and Ed25519
+//! verifier.
+//!
+//! Each signature has exactly one accepted form: ECDSA requires a low *s*, Ed25519 uses strict
+//! verification, and RSA is PSS with SHA-256 and a 32-byte salt.
 
 use bitcoin::secp256k1::{Message, PublicKey, ecdsa};
 use p256::ecdsa::signature::hazmat::PrehashVerifier as _;
@@ -11,39 +14,46 @@ use strongroom_domain::{Bytes, key::Protocol};
 
 use crate::frost::SECP;
 
-/// The start of the SubjectPublicKeyInfo (RFC 5280, section 4.1.2.7) of an RSA key with a modulus of
-/// 2048 bits.
+/// The DER bytes before the modulus in a 2048-bit RSA SubjectPublicKeyInfo (RFC 5280, section
+/// 4.1.2.7).
 const RSA_PREFIX: [u8; 33] = [
     0x30, 0x82, 0x01, 0x22, 0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01,
     0x01, 0x05, 0x00, 0x03, 0x82, 0x01, 0x0f, 0x00, 0x30, 0x82, 0x01, 0x0a, 0x02, 0x82, 0x01, 0x01,
     0x00,
 ];
-/// Follows the modulus: the exponent F4, 65537.
+/// The DER bytes after the modulus: the exponent F4, 65537.
 const RSA_SUFFIX: [u8; 5] = [0x02, 0x03, 0x01, 0x00, 0x01];
-/// The exponent alone, as `ring` takes it.
+/// The bare exponent, as `ring` expects it.
 const F4: [u8; 3] = [0x01, 0x00, 0x01];
 
+/// The public key of a key held in an HSM or in Vault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DevicePublicKey {
-    /// SEC 1, compressed.
+    /// An ECDSA key on secp256k1 (SEC 1, compressed).
     Secp256k1([u8; 33]),
-    /// SEC 1, compressed.
+    /// An ECDSA key on P-256 (SEC 1, compressed).
     P256([u8; 33]),
-    /// RFC 8032.
+    /// An Ed25519 key (RFC 8032).
     Ed25519([u8; 32]),
-    /// The modulus, big-endian. The exponent is F4.
+    /// The big-endian modulus of an RSA key. The exponent is always 65537.
     Rsa2048(Box<[u8; 256]>),
 }
 
+/// The error returned when bytes are not a valid device public key for a protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("these bytes are not the public key of a {} key", protocol.name())]
 pub struct DevicePublicKeyError {
+    /// The protocol that the bytes were parsed for.
     pub protocol: Protocol,
 }
 
 impl DevicePublicKey {
-    /// Reads the form in the log, as [`Protocol::is_public_key`] describes it. Checks that a point
-    /// is on its curve.
+    /// Parses the event log's encoding, as described by [`Protocol::is_public_key`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are malformed, the point is not on its curve, or `protocol` is a
+    /// threshold or multisig protocol.
     pub fn parse(protocol: Protocol, bytes: &Bytes) -> Result<Self, DevicePublicKeyError> {
         let slice = bytes.as_slice();
         let key = match protocol {
@@ -73,13 +83,13 @@ impl DevicePublicKey {
         key.ok_or(DevicePublicKeyError { protocol })
     }
 
-    /// Returns `None` unless the modulus is odd and has all of its 2048 bits.
+    /// Creates an RSA key. Returns `None` unless the modulus is odd and exactly 2048 bits long.
     pub fn rsa(modulus: [u8; 256]) -> Option<Self> {
         let [first, .., last] = modulus;
         (first & 0x80 != 0 && last & 1 == 1).then(|| Self::Rsa2048(Box::new(modulus)))
     }
 
-    /// The form in the log.
+    /// Returns the event log's encoding of the key.
     pub fn to_bytes(&self) -> Bytes {
         Bytes(match self {
             Self::Secp256k1(sec1) | Self::P256(sec1) => sec1.to_vec(),
@@ -88,7 +98,8 @@ impl DevicePublicKey {
         })
     }
 
-    /// Verifies a signature. For ECDSA, `message` is a digest of 32 bytes.
+    /// Returns whether `signature` is valid for `message`. For ECDSA, `message` must be a 32-byte
+    /// digest.
     pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
             Self::Secp256k1(sec1) => secp256k1(sec1, message, signature).is_some(),

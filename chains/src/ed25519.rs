@@ -1,9 +1,10 @@
-//! Child keys of Ed25519 keys, one for each address. BIP 32 has none for this curve.
+//! Per-address child keys for Ed25519 MPC keys, as used on Solana, Cardano and Lightning. BIP 32
+//! doesn't define derivation for this curve.
 //!
-//! A child is the key plus an offset that anybody can compute: the SHA-512 of the key and the path,
-//! modulo the group's order. Adding the offset to each share of the key gives shares of the child's
-//! key. A signature is valid for one child only, because Ed25519 hashes the public key with the
-//! message (RFC 8032, section 5.1.6).
+//! A child is the parent key plus a publicly computable offset: the SHA-512 of the key and the
+//! path, reduced modulo the group order. Adding the offset to each key share yields shares of the
+//! child key. A signature is valid for only one child, because Ed25519 hashes the public key
+//! together with the message (RFC 8032, section 5.1.6).
 
 #![allow(clippy::arithmetic_side_effects, reason = "arithmetic on the curve can't overflow")]
 
@@ -16,10 +17,10 @@ use strongroom_domain::{
 
 use crate::{KeyAddressError, KeyError, frost::KeyPath, hd::NoKey};
 
-/// Separates this hash from every other use of SHA-512.
+/// The domain separator for child key offsets.
 const HASH_PREFIX: &[u8] = b"strongroom/ed25519-child/v1";
 
-/// The scalar that turns a key and its shares into those of the child at `path`, by addition.
+/// Returns the scalar to add to `key`, or to each of its shares, to obtain the child at `path`.
 pub fn offset(key: &[u8; 32], path: KeyPath) -> Scalar {
     let hash = Sha512::new()
         .chain_update(HASH_PREFIX)
@@ -30,21 +31,29 @@ pub fn offset(key: &[u8; 32], path: KeyPath) -> Scalar {
     Scalar::from_bytes_mod_order_wide(&hash.into())
 }
 
-/// The public key of the child at `path`, or `key` itself if there is none. Fails if `key` is not a
-/// point of the curve.
+/// Derives the child public key at `path`, or returns `key` itself if `path` is `None`.
+///
+/// # Errors
+///
+/// Fails if `key` is not a point on the curve.
 pub fn child(key: &[u8; 32], path: Option<KeyPath>) -> Result<[u8; 32], KeyError> {
     let point = CompressedEdwardsY(*key).decompress().ok_or(KeyError)?;
     let Some(path) = path else { return Ok(*key) };
     Ok((point + EdwardsPoint::mul_base(&offset(key, path))).compress().to_bytes())
 }
 
-/// The child that signs for an address. The wallet's omnibus address has the key itself.
+/// Returns the path of the child key that signs for `address`. Returns `None` for the omnibus
+/// address, which uses the wallet's key itself.
 pub fn path_of(address: AddressPath) -> Option<KeyPath> {
     (address != AddressPath::OMNIBUS).then(|| address.into())
 }
 
-/// The public key of the address at `path`. Only MPC keys have children. For others it fails
-/// unless this is the wallet's omnibus address.
+/// Derives the public key of the address at `path`.
+///
+/// # Errors
+///
+/// Fails if `key` is invalid or has no key at `path`. Only MPC keys have children: a single key has
+/// only the omnibus address, and a multisig key has none.
 pub fn key_at(
     protocol: Protocol,
     key: &[u8],
@@ -73,7 +82,7 @@ mod tests {
         hex::decode(KEY).unwrap().try_into().unwrap()
     }
 
-    /// The vectors are by `chains/tests/vectors/ed25519-children.mjs`, which uses @noble/curves.
+    /// The vectors come from `chains/tests/vectors/ed25519-children.mjs`, which uses @noble/curves.
     #[test]
     fn children_match_those_of_an_independent_program() {
         let text = include_str!("../tests/vectors/ed25519-children.json");

@@ -1,5 +1,9 @@
-//! How an entry gets into the log, and into the state of its readers. Both functions are [`decide_entry`] with
-//! [`check_content`], so the server, `recover`, signers and the audit tool can't disagree about what is valid.
+//! Validation of event log entries, for both the writer and its readers.
+//!
+//! The server calls [`admit`] before it appends an entry, and readers call [`accept`] as they
+//! replay one. Both combine the domain rules ([`decide_entry`]) with the chain-specific ones
+//! ([`check_content`]), so the server, `recover`, signers and the audit tool always agree on what
+//! is valid.
 
 use crate::check_content;
 use strongroom_domain::{
@@ -9,7 +13,8 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{ChainError, HashChain};
 
-/// Returns the events that the server may append for a command. There are none if it changes nothing.
+/// Validates `command` and returns the events that the server may append. The list is empty if the
+/// command changes nothing.
 pub fn admit(
     state: &State,
     command: &Command,
@@ -18,8 +23,11 @@ pub fn admit(
     decide_entry(state, command, time, check_content)
 }
 
-/// Applies an entry if [`admit`] returns the same events, and calls `after_each` with the state after each event.
-/// The caller has verified the hash chain. After an error, `audited` must not be used any more.
+/// Applies a recorded entry, provided that [`admit`] yields the same events. Calls `after_each`
+/// with the state after each event.
+///
+/// The caller must already have verified the hash chain. After an error, `audited` must be
+/// discarded.
 pub fn accept(
     audited: &mut VerifiedState,
     recorded: &RecordedEntry,
@@ -37,13 +45,13 @@ pub struct LogVerifier {
 /// Why a [`LogVerifier`] rejected an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidEntry {
-    /// It doesn't continue the hash chain.
+    /// The entry doesn't extend the hash chain.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    /// Its hashes are right, but its payload can't be decoded. A newer version may have written it.
+    /// The hashes are valid, but the payload can't be decoded. A newer version may have written it.
     #[error(transparent)]
     Unreadable(#[from] UnreadableEntry),
-    /// Its events aren't those that the rules decide for its command.
+    /// The recorded events differ from those that the rules produce for the entry's command.
     #[error(transparent)]
     Violation(#[from] Violation),
 }
@@ -55,13 +63,13 @@ impl Default for LogVerifier {
 }
 
 impl LogVerifier {
-    /// Verifies and applies the next entry. After an error, the verifier must not be used any more.
+    /// Verifies and applies the next entry. After an error, the verifier must be discarded.
     pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<RecordedEntry, InvalidEntry> {
         self.extend_with(entry, payload, |_, _, _| ()).map(|(recorded, ())| recorded)
     }
 
-    /// Like [`Self::extend`], and also returns the result of `inspect`. That gets the state before the entry, the
-    /// entry and its actor, when the rules have not been checked yet.
+    /// Like [`Self::extend`], but also returns the result of `inspect`, which receives the prior
+    /// state, the entry and its actor before the rules are checked.
     pub fn extend_with<T>(
         &mut self,
         entry: &[u8],

@@ -1,9 +1,11 @@
-//! The interface of chain families, and the list of them. No caller needs to know which families
-//! exist.
+//! The [`ChainFamily`] trait, its registry, and the chain-neutral types that it exchanges.
 //!
-//! The server calls [`Planner::plan`] for a payment. Each signer reads the result with
-//! [`ChainFamily::decode`], and compares its effects with what users approved. Then
-//! [`ChainFamily::assemble`] adds the signatures.
+//! A *family* is a group of networks that share address and transaction formats. Callers look one
+//! up with [`family`], and never need to know which families exist.
+//!
+//! The server builds a transaction with [`Planner::plan`]. Each signer parses it with
+//! [`ChainFamily::decode`] and compares its effects with the *intent*, which is what users
+//! approved. [`ChainFamily::assemble`] then attaches the signatures.
 
 use crate::{
     AddressError, KeyAddressError, KeyError, MessageScheme, Payable, Payee, Planner,
@@ -20,44 +22,49 @@ use strongroom_domain::{
     wallet::{ActiveWallet, ConflictKey, Utxo},
 };
 
-/// A chain family: networks with the same formats.
+/// The address and transaction formats shared by a group of networks.
 pub trait ChainFamily: MessageScheme {
-    /// The namespace in its networks' CAIP-2 ids, such as `bip122`.
+    /// Returns the CAIP-2 namespace of the family's networks, such as `bip122`.
     fn namespace(&self) -> &'static str;
 
-    /// Reads an address from outside. Returns the canonical spelling.
+    /// Validates an untrusted address and returns its canonical form.
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError>;
 
-    /// Reads the text that a payee sends in order to be paid: an address, or on Lightning an invoice.
+    /// Parses the payment details that a recipient provides: an address or, on Lightning, an
+    /// invoice.
     fn payable(&self, network: Network, text: &str) -> Result<Payable, AddressError> {
         Ok(Payable { to: self.parse_address(network, text)?, asks: None })
     }
 
-    /// Describes this text for humans, who ask the payee for it.
+    /// Describes what [`Self::payable`] accepts, so that a user knows what to request from the
+    /// recipient.
     fn payable_form(&self, network: Network) -> String {
         format!("an address on {network}")
     }
 
-    /// The key, script or account that an address of this network pays. `None` if no other address pays the same.
+    /// Returns the key, script or account behind an address, or `None` if the address has no
+    /// equivalents.
     fn payee(&self, _network: Network, _address: &Address) -> Option<Payee> {
         None
     }
 
-    /// All addresses of this network that pay `payee`.
+    /// Returns every address on `network` that pays `payee`.
     fn forms(&self, _network: Network, _payee: &Payee) -> Vec<Address> {
         Vec::new()
     }
 
-    /// Checks that wallets can hold the token. Returns the canonical spelling of its contract.
+    /// Verifies that wallets can hold the token, and returns its ID with the contract in canonical
+    /// form.
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
         Err(AddressError::token_standard(network, id, "none"))
     }
 
-    /// The address that a public key can spend from.
+    /// Returns the address that a public key controls.
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError>;
 
-    /// The address at `path` below a wallet's key. Not for multisig wallets. Networks with Ed25519 use
-    /// [`crate::ed25519::key_at`].
+    /// Derives the address at `path` from a wallet's public key. Not for multisig wallets.
+    ///
+    /// The default is for secp256k1. Ed25519 families override it with [`crate::ed25519::key_at`].
     fn address_at(
         &self,
         network: Network,
@@ -68,25 +75,29 @@ pub trait ChainFamily: MessageScheme {
         Ok(self.address_of(network, &point_at(protocol, key, path)?)?)
     }
 
-    /// The coin type in derivation paths from a seed (SLIP-44).
+    /// Returns the SLIP-44 coin type, for derivation paths from a seed.
     fn coin_type(&self, network: Network) -> u32;
 
-    /// The smallest payment of this asset to this address that nodes relay.
+    /// Returns the smallest payment of the asset to this address that nodes relay.
     fn min_payment(&self, _asset: Asset, _to: &Address) -> Result<Amount, AddressError> {
         Ok(Amount::ZERO)
     }
 
-    /// Reads an unsigned transaction of this wallet. Refuses everything that Strongroom would not
-    /// have written: unknown fields, second encodings, other versions, contract calls that don't
-    /// pay a token.
+    /// Parses an unsigned transaction of the wallet, and returns its effects.
+    ///
+    /// # Errors
+    ///
+    /// Rejects anything that Strongroom would not have built: unknown fields, non-canonical
+    /// encodings, other versions, and contract calls other than a token payment or the approved
+    /// call.
     fn decode(
         &self,
         context: &WalletContext<'_>,
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError>;
 
-    /// Adds the signatures of the wallet's key, in the order of [`DecodedTx::sign`], after verifying
-    /// each. Use [`crate::bitcoin::multisig`] for cosigners' signatures.
+    /// Verifies the wallet key's signatures, given in the order of [`DecodedTx::sign`], and
+    /// attaches them. For cosigners' signatures, use [`crate::bitcoin::multisig`].
     fn assemble(
         &self,
         sender: Sender<'_>,
@@ -94,8 +105,7 @@ pub trait ChainFamily: MessageScheme {
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError>;
 
-    /// Checks that `raw` is this transaction with valid signatures of the wallet's key or
-    /// cosigners.
+    /// Verifies that `raw` is `unsigned` with valid signatures from the wallet's key or cosigners.
     fn check_signed(
         &self,
         sender: Sender<'_>,
@@ -108,17 +118,19 @@ pub trait ChainFamily: MessageScheme {
         if assembled.raw == *raw { Ok(assembled) } else { Err(refuse()) }
     }
 
-    /// The signatures in a signed transaction, without verifying them: `r ‖ s`, or `R ‖ s` of BIP
-    /// 340. Two with the same first half under one key reveal that key. Returns `None` if
-    /// Strongroom could not have signed these bytes.
+    /// Extracts the signatures from a signed transaction without verifying them. Returns `None` if
+    /// Strongroom could not have signed it.
+    ///
+    /// Each is `r ‖ s`, or `R ‖ s` for BIP 340. Two signatures under one key with the same first
+    /// half indicate nonce reuse, which reveals the key.
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>>;
 
-    /// The wallet's change address. `None` on networks without change.
+    /// Returns the path of the wallet's change address, or `None` on networks without change.
     fn change_path(&self) -> Option<AddressPath> {
         None
     }
 
-    /// The change in a signed transaction that was checked before.
+    /// Returns the change outputs of a signed transaction that has already been verified.
     fn change(
         &self,
         _context: &WalletContext<'_>,
@@ -127,24 +139,26 @@ pub trait ChainFamily: MessageScheme {
         Ok(Vec::new())
     }
 
-    /// Checks that the block of a final payment proves it, on networks where payees give a proof.
+    /// Verifies the proof of payment in a confirmed payment's block reference, on networks where
+    /// the recipient provides one (Lightning's preimage).
     fn check_proof(&self, _unsigned: &Bytes, _block: &BlockRef) -> Result<(), TransactionError> {
         Ok(())
     }
 
-    /// Whether the node must be asked about a destination or a token, because it can be a program that rejects or keeps
-    /// a payment.
+    /// Returns whether a destination or token can be a contract that rejects or traps a payment, in
+    /// which case it must be checked against a node.
     fn has_contracts(&self) -> bool {
         true
     }
 
-    /// Whether the wallet's omnibus address pays the network for internal transfers of tokens from clients' addresses.
-    /// Otherwise those addresses get native coins first.
+    /// Returns whether the omnibus address pays the fee for token sweeps from deposit addresses. If
+    /// not, those addresses need a gas top-up first.
     fn omnibus_pays_for_tokens(&self) -> bool {
         false
     }
 }
 
+/// Every chain family in this build.
 pub static FAMILIES: &[&dyn ChainFamily] = &[
     &Bitcoin,
     &Ethereum,
@@ -156,14 +170,15 @@ pub static FAMILIES: &[&dyn ChainFamily] = &[
     &Lightning,
 ];
 
+/// Returns the family of `network`, or an error if this build doesn't include it.
 pub fn family(network: Network) -> Result<&'static dyn ChainFamily, TransactionError> {
     let namespace = network.namespace();
     let family = FAMILIES.iter().find(|family| family.namespace() == namespace);
     family.copied().ok_or_else(|| unsupported(network))
 }
 
-/// The same families, in a list of their own. Signers and the audit tool never name it, so the linker leaves the code
-/// that plans transactions out of their programs.
+/// The same families as [`FAMILIES`], in a separate list. Signers and the audit tool never
+/// reference it, so the linker omits the planning code from their binaries.
 static PLANNERS: &[&dyn Planner] = &[
     &Bitcoin,
     &Ethereum,
@@ -175,6 +190,7 @@ static PLANNERS: &[&dyn Planner] = &[
     &Lightning,
 ];
 
+/// Returns the transaction planner for `network`, or an error if this build doesn't include it.
 pub fn planner(network: Network) -> Result<&'static dyn Planner, TransactionError> {
     let planner = PLANNERS.iter().find(|planner| planner.namespace() == network.namespace());
     planner.copied().ok_or_else(|| unsupported(network))
@@ -187,46 +203,53 @@ fn unsupported(network: Network) -> TransactionError {
 /// The key and the address that a transaction pays from.
 #[derive(Clone, Copy, Debug)]
 pub struct Sender<'a> {
+    /// The wallet's network.
     pub network: Network,
+    /// The wallet's key.
     pub key: &'a ActiveKey,
-    /// On account networks, the wallet's address that pays. The transaction doesn't contain it.
+    /// On account-based networks, the path of the paying address, which the transaction itself
+    /// doesn't contain.
     pub from: AddressPath,
 }
 
 impl Sender<'_> {
-    /// Refuses keys with cosigners, because an account has one key.
+    /// Rejects multisig keys, because an account is controlled by a single key.
     pub(crate) fn check_account(&self) -> Result<(), TransactionError> {
         match self.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => Ok(()),
-            KeyScheme::Multisig => Err(bad("an account has one key, and no cosigners")),
+            KeyScheme::Multisig => Err(bad("account-based networks don't support multisig keys")),
         }
     }
 
-    /// The secp256k1 key of the account that pays.
+    /// Returns the paying account's compressed secp256k1 public key.
     pub(crate) fn point(&self) -> Result<[u8; 33], TransactionError> {
         self.check_account()?;
         point_at(self.key.plan.protocol, self.key.public_key.as_slice(), self.from).map_err(bad)
     }
 
-    /// The Ed25519 key of the account that pays.
+    /// Returns the paying account's Ed25519 public key.
     pub(crate) fn ed25519_key(&self) -> Result<[u8; 32], KeyAddressError> {
         key_at(self.key.plan.protocol, self.key.public_key.as_slice(), self.from)
     }
 
-    /// The path of the account's key below the wallet's. `None` for the wallet's own account.
+    /// Returns the path of the paying account's child key, or `None` for the omnibus address, which
+    /// uses the wallet's key itself.
     pub(crate) fn child(&self) -> Option<AddressPath> {
         (self.from != AddressPath::OMNIBUS).then_some(self.from)
     }
 }
 
-/// A wallet, as the log has it. What a transaction claims about its own wallet is ignored.
+/// A wallet as recorded in the event log. Decoding relies on this, and ignores what a transaction
+/// claims about its own wallet.
 #[derive(Clone, Copy, Debug)]
 pub struct WalletContext<'a> {
+    /// The wallet's network, addresses and funds.
     pub active_wallet: &'a ActiveWallet,
+    /// The wallet's key.
     pub key: &'a ActiveKey,
     /// The tokens that the current policy allows.
     pub tokens: &'a Tokens,
-    /// On account networks, the wallet's address that pays.
+    /// On account-based networks, the path of the paying address.
     pub from: AddressPath,
     /// The transfer that the transaction is for. `None` for a wallet that only receives.
     pub transfer: Option<TransferId>,
@@ -235,8 +258,8 @@ pub struct WalletContext<'a> {
 }
 
 impl<'a> WalletContext<'a> {
-    /// Looks up a wallet that pays from its own address. Accepts a quarantined key, because the log
-    /// may contain its earlier signatures.
+    /// Looks up a wallet, with its omnibus address as the sender. Accepts a quarantined key,
+    /// because the log may contain signatures that it made earlier.
     pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
         let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
@@ -252,7 +275,7 @@ impl<'a> WalletContext<'a> {
         })
     }
 
-    /// The same wallet, paying for this transfer from the address that it uses.
+    /// Returns this context with the transfer, intent and sending address of `request`.
     #[must_use]
     pub fn paying(self, request: &'a TransferRequest) -> Self {
         let intent = &request.intent;
@@ -264,12 +287,13 @@ impl<'a> WalletContext<'a> {
         }
     }
 
+    /// Returns the key and address that the wallet pays from.
     pub const fn sender(&self) -> Sender<'a> {
         Sender { network: self.active_wallet.network, key: self.key, from: self.from }
     }
 
-    /// The path of one of the wallet's addresses. Derives the address from the key, because the log
-    /// could list a stranger's address as the wallet's.
+    /// Returns the path of `address` if it belongs to the wallet. The address is rederived from the
+    /// key, because a compromised server could record an attacker's address as the wallet's.
     pub fn path_of(&self, address: &Address) -> Option<AddressPath> {
         let path = self.active_wallet.addresses.get(address)?.path;
         let derived = key_address(self.key, self.active_wallet.network, path);
@@ -280,31 +304,35 @@ impl<'a> WalletContext<'a> {
 /// The effects of an unsigned transaction, and the messages to sign for it.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct DecodedTx {
-    /// All payments, without change. Empty for a cancellation.
+    /// All payments, excluding change. Empty for a cancellation.
     pub payments: Vec<Payment>,
     /// The maximum fee, in base units of the native asset.
     pub cost: Amount,
-    /// The part of `cost` that the network takes also if the transaction fails and another one can still pay. 0
-    /// unless the network [charges each attempt](strongroom_domain::FundsModel::charges_each_attempt).
+    /// The part of `cost` that is charged even if the transaction fails while another attempt can
+    /// still pay. Zero unless the network [charges each
+    /// attempt](strongroom_domain::FundsModel::charges_each_attempt).
     pub lost_if_failed: Amount,
-    /// The UTXOs, nonce or new account that it uses, and how much of the native asset leaves the
-    /// wallet with each.
+    /// The UTXOs, nonce or receipt that the transaction consumes, each with the native amount that
+    /// leaves the wallet with it.
     pub takes: BTreeMap<ConflictKey, Amount>,
     /// The change outputs that a CPFP child can spend.
     pub change: BTreeMap<ConflictKey, Amount>,
-    /// The time after which no block can contain it. `None` if it never expires.
+    /// The time after which no block can include the transaction. `None` if it never expires.
     pub expires: Option<Timestamp>,
     /// The messages to sign.
     pub sign: Vec<SigningPayload>,
-    /// The transaction's id on the network, unless signatures will change it.
+    /// The transaction ID, or `None` if it depends on the signatures.
     pub id: Option<Txid>,
 }
 
+/// An amount of one asset that a transaction pays to one address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Payment {
+    /// The asset being paid.
     pub asset: Asset,
+    /// The recipient.
     pub to: Address,
-    /// In base units.
+    /// The amount, in base units.
     pub amount: Amount,
 }
 
@@ -319,14 +347,16 @@ impl fmt::Display for Payment {
 pub struct SignedTx {
     /// The bytes to broadcast: BIP 144 on Bitcoin, EIP-2718 on Ethereum.
     pub raw: Bytes,
+    /// The transaction ID on the network.
     pub id: Txid,
 }
 
-/// Why Strongroom would not make or sign a transaction, or why a network has no family.
+/// Why a transaction can't be built or signed, or why a network is unsupported.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct TransactionError(pub String);
 
+/// Wraps a message or another error in a [`TransactionError`].
 pub(crate) fn bad(error: impl fmt::Display) -> TransactionError {
     TransactionError(error.to_string())
 }

@@ -1,5 +1,7 @@
-//! Derives the child keys of a group key by addition (BIP 32), one for each address. A group key is
-//! the public key on secp256k1 whose shares several signers hold, for FROST or for threshold ECDSA.
+//! Public-key operations for secp256k1 MPC keys: child key derivation and BIP 340 verification.
+//!
+//! A *group key* is a public key whose private key is shared among several signers, for either
+//! FROST or threshold ECDSA. Each address uses a child of it, derived by adding an offset (BIP 32).
 
 mod child;
 
@@ -13,23 +15,27 @@ use thiserror::Error;
 
 pub use child::{ChildKey, GroupKey, KeyPath};
 
-/// The tables of libsecp256k1 for verification. Creating them takes longer than one verification,
-/// so all verifications share them.
+/// The shared libsecp256k1 verification context. Creating one costs more than a verification.
 pub(crate) static SECP: LazyLock<Secp256k1<VerifyOnly>> =
     LazyLock::new(Secp256k1::verification_only);
 
+/// Why a group key can't be parsed or derived from, or a signature is invalid.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum FrostError {
     /// The bytes aren't a compressed point (SEC 1, section 2.3.3).
     #[error("the group key is not a compressed secp256k1 point of 33 bytes")]
     GroupKey,
+    /// A path component is in the hardened range, which public derivation can't reach.
     #[error(
         "path {change}/{index}: both numbers must be below 2^31, because public keys have no hardened children"
     )]
     Path { change: u32, index: u32 },
-    /// Happens for about one in 2^127 indices (BIP 32, BIP 341).
+    /// The path yields an invalid key, which happens for about one in 2^127 indices (BIP 32, BIP
+    /// 341).
     #[error("path {change}/{index} has no key; take the next index")]
     NoChild { change: u32, index: u32 },
+    /// The BIP 340 signature is invalid.
     #[error("the signature does not verify under the output key")]
     Unverified,
 }

@@ -1,5 +1,7 @@
-//! Derives the address of a key at a path. Signers compare it with the addresses in the log, where a
-//! dishonest server could list a stranger's as the wallet's.
+//! Derives a wallet's addresses from its key, for every key scheme and network.
+//!
+//! Signers compare the result with the addresses in the event log, because a compromised server
+//! could record an attacker's address as the wallet's.
 
 use crate::{
     KeyError,
@@ -15,22 +17,27 @@ use strongroom_domain::{
     key::{ActiveKey, KeyScheme, Protocol},
 };
 
+/// Why an address can't be derived from a key.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum KeyAddressError {
+    /// The key has no public key at the requested path.
     #[error(transparent)]
     NoKey(#[from] NoKey),
+    /// The public key is invalid for the network, or the network is unsupported.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The cosigners' public keys don't form a wallet.
+    /// The cosigners' public keys don't form a valid multisig wallet.
     #[error(transparent)]
     CosignerSet(#[from] CosignerSetError),
+    /// The network doesn't support multisig, or the path is out of range.
     #[error(
         "a multisig key has no address at {path} on {network}: only Bitcoin and Litecoin have multisig"
     )]
     NoMultisig { network: Network, path: AddressPath },
 }
 
-/// The address at `path` below the key, derived from the key's public data in the log.
+/// Derives the address at `path` from a key's public data in the event log.
 pub fn key_address(
     active: &ActiveKey,
     network: Network,
@@ -50,7 +57,7 @@ pub fn key_address(
     }
 }
 
-/// The address at `path` below a key, given its protocol and public key. Not for multisig wallets.
+/// Derives the address at `path` from a protocol and a public key. Not for multisig wallets.
 pub fn address_at(
     network: Network,
     key: (Protocol, &[u8]),

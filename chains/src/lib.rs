@@ -1,5 +1,11 @@
-//! Addresses and transactions of each chain family, and the public half of keys. All functions are
-//! pure, and none of them needs a private key.
+//! Address and transaction handling for every supported blockchain, and the public-key side of
+//! wallet keys.
+//!
+//! The server uses this crate to build transactions, and signers and the audit tool use it to
+//! verify them. Every function is pure, and none needs a private key.
+//!
+//! A *chain family* is a group of networks that share address and transaction formats. An *intent*
+//! is the approved description of a transfer, and an *attempt* is one candidate transaction for it.
 //!
 //! # Example
 //!
@@ -13,7 +19,7 @@
 //! let address = address_of(Network::BITCOIN, &key)?;
 //! assert_eq!(address.as_str(), "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr");
 //!
-//! // QR codes have addresses in upper case. The log has only one spelling of each.
+//! // QR codes encode addresses in uppercase. Parsing returns the canonical form.
 //! let scanned = address.as_str().to_uppercase();
 //! assert_eq!(parse_address(Network::BITCOIN, &scanned)?, address);
 //!
@@ -25,14 +31,15 @@
 //!
 //! # Where to start
 //!
-//! - [`parse_address`] and [`address_of`]: addresses, from text or from a key
-//! - [`ChainFamily`]: what each chain family can do. [`FAMILIES`] lists them
-//! - [`Payer`], [`TxParams`] and [`PlannedTx`]: how a transaction is planned
+//! - [`parse_address`] and [`address_of`]: parse an address, or derive one from a key
+//! - [`ChainFamily`]: the interface of a chain family. [`FAMILIES`] lists the implementations
+//! - [`Payer`], [`TxParams`] and [`PlannedTx`]: the inputs and output of transaction planning
 //! - [`check()`]: decides whether a transaction may be signed
-//! - [`admit`] and [`accept`]: decide whether an entry may be in the log
-//! - [`bitcoin`], [`ethereum`] and the other families: their formats
-//! - [`threshold`] and [`frost`]: public data of keys that several signers share
+//! - [`admit`] and [`accept`]: decide whether an event log entry is valid
+//! - [`bitcoin`], [`ethereum`] and the other families: chain-specific formats
+//! - [`threshold`] and [`frost`]: the public data of MPC keys
 
+#![warn(missing_docs)]
 #![cfg_attr(not(test), warn(clippy::arithmetic_side_effects, clippy::as_conversions))]
 
 mod address;

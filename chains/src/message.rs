@@ -1,6 +1,8 @@
-//! Signed messages: texts that a key signs in the form of its network, so that other software can
-//! verify who controls an address. Wallets' keys sign them for proofs of reserves, and clients to show
-//! that an address is theirs.
+//! The chain-neutral interface for message signing.
+//!
+//! Messages are signed in each network's native format, so that third-party software can verify who
+//! controls an address. Wallet keys sign them for proofs of reserves, and clients sign them to
+//! prove that they own an address.
 
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
@@ -8,24 +10,24 @@ use strongroom_domain::{
     screening::{AddressOwnershipProof, ScreeningResult, ScreeningSubject},
 };
 
-/// The form of a family's signed messages.
+/// A chain family's message signing format.
 pub trait MessageScheme: Sync {
-    /// The message that the key of the wallet's address signs for a text. It is never the hash of a
-    /// transaction.
+    /// Returns what the sender's key must sign for `text`. The payload is never a transaction hash.
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError>;
 
-    /// The texts that other software may read as this signature of the wallet's key. There are several if a text also
-    /// says which of the possible keys has signed.
+    /// Returns the candidate encodings of a raw signature, in the format that other software reads.
+    /// There are several if the format includes a recovery ID.
     fn spellings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String>;
 
-    /// Whether whoever controls an address signed this text. Works for any address, not only for those of wallets.
+    /// Returns whether `signature` is a valid signature of `text` by `address`. Works for any
+    /// address, not only our own.
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool;
 
-    /// The standards that [`Self::is_signed`] accepts, for error messages.
+    /// Names the standards that [`Self::is_signed`] accepts, for error messages.
     fn message_standard(&self) -> &'static str;
 
-    /// Writes the signature of the wallet's key as other software reads it, after verifying it. Use
-    /// [`crate::bitcoin::multisig`] for cosigners' signatures.
+    /// Verifies the wallet key's raw signature, and encodes it for other software. For cosigners'
+    /// signatures, use [`crate::bitcoin::multisig`].
     fn assemble_message(
         &self,
         sender: Sender<'_>,
@@ -38,7 +40,7 @@ pub trait MessageScheme: Sync {
         valid.ok_or_else(|| not_signed(&address, self.message_standard()))
     }
 
-    /// Like [`Self::is_signed`], with an error for humans.
+    /// Like [`Self::is_signed`], but returns a human-readable error.
     fn check_message(
         &self,
         network: Network,
@@ -55,18 +57,19 @@ fn not_signed(address: &Address, standard: &str) -> TransactionError {
     TransactionError(format!("this is not the signature of {address} for this text ({standard})"))
 }
 
-/// A text as a wallet's key signs it.
+/// A message prepared for signing by a wallet's key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// The address that the signature belongs to.
+    /// The address that the signature verifies against.
     pub address: Address,
-    /// The text in the form in which other software verifies its signature.
+    /// The message in the form that other software needs to verify the signature.
     pub exported_text: String,
+    /// The bytes to sign, and the child key that signs them.
     pub sign: SigningPayload,
 }
 
-/// Checks the signature by which a client has proven that an address is their own. Other
-/// results of compliance have no signature.
+/// Verifies the signature in a client's proof of address ownership. Screening results without such
+/// a signature pass unchecked.
 pub fn check_ownership(result: &ScreeningResult) -> Result<(), Refusal> {
     let (ScreeningSubject::Address { network, address, client }, Some(proof)) =
         (&result.about, &result.proof)
@@ -80,7 +83,7 @@ pub fn check_ownership(result: &ScreeningResult) -> Result<(), Refusal> {
     verified.map_err(|error| Refusal::new(ErrorCode::ScreeningInvalid, error.to_string()))
 }
 
-/// The form of signed messages on a network.
+/// Returns the message signing format of `network`.
 pub fn messages(network: Network) -> Result<&'static dyn MessageScheme, TransactionError> {
     Ok(family(network)?)
 }

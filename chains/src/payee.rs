@@ -1,23 +1,27 @@
-//! Finds every address at which the same key can be paid. People who must not be paid can give
-//! another spelling of their address, or one for another network. Also explains texts
-//! that payees send instead of an address.
+//! Finds equivalent addresses, and diagnoses input that is not an address.
+//!
+//! Sanctions screening needs every address that pays the same key, because a sanctioned party can
+//! supply a different encoding of a listed address, or its counterpart on another network.
+//! Separately, [`explain`] improves the parse error when a recipient sends something else, such as
+//! a payment link or an IBAN.
 
 use crate::{AddressError, bitcoin::Destination, family};
 use ::bitcoin::NetworkKind;
 use std::collections::BTreeSet;
 use strongroom_domain::{Address, Network};
 
-/// The key, script or account that an address pays, whatever its spelling and network.
+/// The key, script or account that an address pays, regardless of encoding and network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Payee {
-    /// A key or script of Bitcoin's family. Main and testnets have different addresses.
+    /// A key or script in the Bitcoin family. Mainnets and testnets are kept apart.
     Output(Destination, NetworkKind),
-    /// The last 20 bytes of the hash of a secp256k1 key, or a contract.
+    /// An EVM or Tron account: the last 20 bytes of a secp256k1 key's hash, or a contract.
     Account([u8; 20]),
 }
 
-/// Returns every address that pays the same key or script as this text, on all networks that have
-/// it. The text may have any spelling. Empty if no network has such an address.
+/// Returns every address, on any network, that pays the same key or script as `text`.
+///
+/// `text` may use any valid encoding. The result is empty if it is not an address on any network.
 pub fn equivalent_addresses(text: &str) -> BTreeSet<Address> {
     let mut forms = BTreeSet::new();
     for network in Network::ALL {
@@ -36,8 +40,8 @@ fn read(network: Network, text: &str) -> Option<Address> {
     family(network).ok()?.parse_address(network, text).ok()
 }
 
-/// Replaces the error for a text that is something else than a mistyped address. `wanted` is what the
-/// payee should have passed on.
+/// Replaces `error` with a more specific one if `text` is recognizably something other than a
+/// mistyped address. `wanted` describes what the recipient should have provided.
 pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressError {
     let lower = text.trim().to_lowercase();
     let lower = lower.strip_prefix("lightning:").unwrap_or(&lower);
@@ -47,8 +51,8 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
         let right = "enter only the address or invoice in it".to_owned();
         return AddressError::NoAddress { description: "a payment link".to_owned(), right };
     }
-    // All but the last can look like an address or invoice with a wrong checksum, so they are recognized after
-    // any error.
+    // All but the last of these can look like an address or invoice with a bad checksum, so they
+    // are checked regardless of the error.
     let names = [
         (lower.starts_with("lno1"), "a BOLT 12 offer"),
         (lower.starts_with("lnurl"), "an LNURL"),
@@ -67,8 +71,8 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
     AddressError::NoAddress { description, right: format!("ask the payee for {wanted}") }
 }
 
-/// Recognizes the form of ISO 13616: a country, two check digits, and an account of 11 to 30
-/// characters.
+/// Returns whether `text` has the shape of an IBAN (ISO 13616): a country code, two check digits,
+/// and an account number of 11 to 30 characters.
 fn is_iban(text: &str) -> bool {
     let text: Vec<u8> = text.bytes().filter(|byte| *byte != b' ').collect();
     let [a, b, c, d, account @ ..] = text.as_slice() else { return false };
@@ -121,8 +125,8 @@ mod tests {
         equivalent_addresses(text).into_iter().map(String::from).collect()
     }
 
-    /// The key of BIP 173's examples. Its addresses are from BIP 173, the cashaddr specification's tools
-    /// and Litecoin Core.
+    /// Uses the key from BIP 173's examples. The expected addresses come from BIP 173, the cashaddr
+    /// specification's tools and Litecoin Core.
     #[test]
     fn a_bitcoin_key_is_found_in_every_script_and_on_every_network() {
         let addresses = forms("1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH");

@@ -1,5 +1,10 @@
-//! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
-//! and the earlier attempts. `plan.rs` in each family's directory does the planning.
+//! The [`Planner`] trait, and the chain-neutral inputs and outputs of transaction planning.
+//!
+//! The server *plans* an approved transfer by building an unsigned transaction from the wallet's
+//! funds ([`Payer`]) and current fees ([`TxParams`]). Each such transaction is an *attempt*; a
+//! [`StuckTransfer`] gets further ones. Each family implements planning in its own `plan.rs`. An
+//! *automatic* internal transfer is one that the policy or a key rotation authorizes, without an
+//! approval.
 
 use crate::{ChainFamily, TransactionError, WalletContext};
 use serde::{Serialize, de::DeserializeOwned};
@@ -13,10 +18,10 @@ use strongroom_domain::{
     wallet::{Funds, Tier, Utxo},
 };
 
-/// The planning of a family's transactions. Only the server uses it.
+/// Builds a chain family's unsigned transactions. Only the server uses it.
 pub trait Planner: ChainFamily {
-    /// Plans the first attempt of an approved payment or sweep. Returns also what the log must
-    /// reserve for it. For multisig wallets use [`crate::bitcoin::multisig::Selected`].
+    /// Plans the first attempt of a transfer, and returns it with the funds that the event log must
+    /// reserve. For multisig wallets, use [`crate::bitcoin::multisig::Selected`].
     fn plan(
         &self,
         payer: &Payer,
@@ -25,8 +30,8 @@ pub trait Planner: ChainFamily {
         tx_params: &TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError>;
 
-    /// Plans an attempt that excludes the earlier ones, or a child that pays for one of them
-    /// (CPFP).
+    /// Plans the next attempt of a stuck transfer: either one that excludes the earlier attempts (a
+    /// fee bump, retry or cancellation), or a CPFP child.
     fn replace(
         &self,
         context: &WalletContext<'_>,
@@ -34,8 +39,8 @@ pub trait Planner: ChainFamily {
         tx_params: &TxParams,
     ) -> Result<PlannedTx, PlanError>;
 
-    /// Checks what `Policy::check` can't know about a function that somebody proposes, such as the checksums of its
-    /// addresses.
+    /// Validates the chain-specific parts of a proposed contract function that `Policy::check`
+    /// can't, such as address checksums.
     fn check_function(
         &self,
         network: Network,
@@ -44,8 +49,11 @@ pub trait Planner: ChainFamily {
         Err(TransactionError(format!("wallets on {network} can't call contracts")))
     }
 
-    /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
-    /// networks without a market, and where transactions expire so soon that the next one offers more.
+    /// Returns whether the transaction pays less than the current market fee, or `None` if that is
+    /// unknown.
+    ///
+    /// Always false on networks without a fee market, and where transactions expire so quickly that
+    /// the next attempt picks up the new price.
     fn is_underpriced(
         &self,
         _network: Network,
@@ -55,32 +63,38 @@ pub trait Planner: ChainFamily {
         Some(false)
     }
 
-    /// The current fee of a sweep with this number of inputs. `None` on overflow.
+    /// Returns the current fee for a sweep with this many inputs. `None` on overflow, or if the
+    /// network has no sweeps.
     fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &TxParams) -> Option<Amount>;
 
-    /// An estimate of the current fee of a token's sweep, without asking the token's contract.
-    /// `None` on overflow, and if the network has no tokens.
+    /// Estimates the current fee for a token sweep, without querying the token's contract. `None`
+    /// on overflow, or if the network has no tokens.
     fn token_sweep_fee(&self, _tx_params: &TxParams) -> Option<Amount> {
         None
     }
 
-    /// The maximum number of UTXOs in a sweep. 1 on networks with accounts.
+    /// Returns the maximum number of UTXOs in a sweep, or 1 on account-based networks.
     fn max_sweep_inputs(&self, _key: &ActiveKey) -> usize {
         1
     }
 }
 
-/// A network's current fees, as its node reports them. Contains JSON that only the network's family
-/// reads. A lying node can't do harm, because signers check the transaction.
+/// A network's current fee parameters, as reported by its node.
+///
+/// The content is opaque JSON that only the network's family interprets. A dishonest node can do no
+/// harm through it, because signers check the resulting transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TxParams(Result<String, String>);
 
 impl TxParams {
-    /// `fees` is the family's own struct `TxParams`. If it can't be serialized, each plan fails with the reason.
+    /// Wraps a family's own parameters, such as
+    /// [`BitcoinTxParams`](crate::bitcoin::BitcoinTxParams). If serialization fails, the error is
+    /// reported when planning.
     pub fn new(fees: &impl Serialize) -> Self {
         Self(serde_json::to_string(fees).map_err(|error| error.to_string()))
     }
 
+    /// Deserializes the family's own parameters.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, PlanError> {
         let json = self.0.as_deref().map_err(String::clone);
         let fees =
@@ -89,12 +103,12 @@ impl TxParams {
     }
 }
 
-/// The result of a payment that a node simulated.
+/// The result of simulating a payment on a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Estimate {
-    /// The payment succeeds with this gas limit.
+    /// The payment would succeed.
     Succeeds {
-        /// 0 on networks without gas.
+        /// The gas that it needs, or 0 on networks without gas.
         gas: u64,
     },
     /// The destination rejects the payment, or the wallet can't afford it.
@@ -105,6 +119,7 @@ pub enum Estimate {
 }
 
 impl Estimate {
+    /// Returns the estimated gas, or [`PlanError::WouldFail`] if the simulation failed.
     pub(crate) fn gas(&self) -> Result<u64, PlanError> {
         match self {
             Self::Succeeds { gas } => Ok(*gas),
@@ -113,30 +128,37 @@ impl Estimate {
     }
 }
 
-/// The wallet that pays for an approved transfer. A copy, because planning takes too long to hold
-/// the log's lock.
+/// A snapshot of the wallet that pays for an approved transfer. It is a copy because planning takes
+/// too long to hold the event log's lock.
 #[derive(Clone, Debug)]
 pub struct Payer {
+    /// The wallet's key.
     pub key: ActiveKey,
-    /// The transaction of a cold wallet offers more, because only further offline sessions can replace it.
+    /// The wallet's tier. Cold wallets offer higher fees, because a fee bump would take further
+    /// offline signing sessions.
     pub tier: Tier,
-    /// On networks with accounts, only those of the paying address and of the wallet's own. Of UTXOs
-    /// only those from which the transfer can choose.
+    /// The funds relevant to the transfer: the balances of the paying and omnibus addresses, or the
+    /// UTXOs that it may choose from.
     pub funds: Funds,
-    /// For each asset that the transfer takes, what the paying address can still get: internal
-    /// transfers bring it there from the wallet's other addresses, and change returns. For an internal
-    /// transfer that nobody approves, only what it can spend now.
+    /// For each asset that the transfer spends, the amount that may eventually be available to the
+    /// paying address, through internal transfers from the wallet's other addresses and returning
+    /// change. For an automatic internal transfer, only what is spendable now.
     pub total: AssetAmounts,
     /// The tokens that the current policy allows.
     pub tokens: Tokens,
-    /// The payment must spend an output of each of these transactions, because they canceled
-    /// earlier payments of its account. If the server only pretended a cancellation, this payment is
-    /// invalid, and nobody is paid twice.
+    /// Cancellations of the account's earlier payments. This payment must spend an output of each,
+    /// so if the server faked a cancellation, the payment is invalid and the recipient can't be
+    /// paid twice.
     pub spend_next: BTreeSet<Txid>,
 }
 
 impl Payer {
-    /// Looks up the wallet. Refuses if its key is quarantined.
+    /// Takes a snapshot of the wallet that pays for `request`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the wallet or its key is missing or not active, for example because the key is
+    /// quarantined.
     pub fn from_state(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
@@ -166,7 +188,8 @@ impl Payer {
         })
     }
 
-    /// Checks that the addresses that pay have enough, on networks with accounts. `own_pays_fee` as in
+    /// Checks that the paying addresses have sufficient balances, on account-based networks.
+    /// `own_pays_fee` means that the omnibus address pays the fee, as in
     /// [`Spends::Balance`](strongroom_domain::Spends::Balance).
     pub(crate) fn check_balances(
         &self,
@@ -184,7 +207,7 @@ impl Payer {
                     "it takes {needed} of {asset}; there are {total}, of which {free} are free at the \
                      address that pays"
                 );
-                // If the wallet's omnibus address pays the fee, it may still get coins from elsewhere.
+                // If the omnibus address pays the fee, it may still be topped up from elsewhere.
                 let can_arrive = needed <= total || own_pays;
                 return Err(if can_arrive {
                     PlanError::NotYet(reason)
@@ -199,9 +222,9 @@ impl Payer {
 
 /// The UTXOs that a payment or sweep can spend.
 pub(crate) struct Utxos<'a> {
-    /// Final, and not reserved by a transfer.
+    /// Confirmed UTXOs that no transfer has reserved.
     pub(crate) free: Vec<Utxo>,
-    /// [`Payer::spend_next`]. Empty for internal transfers that nobody approves.
+    /// The cancellations in [`Payer::spend_next`]. Empty for automatic internal transfers.
     needed: Vec<&'a Txid>,
 }
 
@@ -211,12 +234,12 @@ impl<'a> Utxos<'a> {
         request: &TransferRequest,
     ) -> Result<Self, PlanError> {
         let free = payer.funds.utxos()?.free.values().cloned().collect();
-        // An internal transfer that nobody approves spends only the UTXOs that it was requested for.
+        // An automatic internal transfer spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());
         Ok(Self { free, needed: needed.collect() })
     }
 
-    /// Returns one free output of each transaction in `needed`.
+    /// Returns one free output of each transaction in `needed`. The payment must spend all of them.
     pub(crate) fn needed_utxos(&self) -> Result<Vec<Utxo>, PlanError> {
         let free_output = |id: &&Txid| {
             let utxo = self.free.iter().find(|utxo| utxo.outpoint.txid == **id).cloned();
@@ -231,31 +254,35 @@ impl<'a> Utxos<'a> {
     }
 }
 
-/// A transfer whose transactions don't confirm, and the kind and fee of its next attempt.
+/// A transfer whose attempts haven't confirmed, with the purpose and fee limit of its next attempt.
 #[derive(Clone, Copy, Debug)]
 pub struct StuckTransfer<'a> {
+    /// The transfer's request and its attempts so far.
     pub attempts: &'a Attempts,
-    /// `None` if the next attempt makes the same payment with a higher fee.
+    /// Whether the next attempt is a cancellation or a CPFP child. `None` repeats the payment with
+    /// a higher fee.
     pub returns: Option<ReturnPurpose>,
-    /// The maximum fee of the next attempt: the approved max fee, less what earlier attempts may have cost.
+    /// The fee limit for the next attempt: the approved max fee, minus what earlier attempts may
+    /// have cost.
     pub max_fee: Amount,
 }
 
 impl<'a> StuckTransfer<'a> {
-    /// Whether a higher fee makes the payment smaller, and not the change.
+    /// Returns whether a fee increase comes out of the payment rather than the change.
     pub(crate) fn pays_less(&self) -> bool {
         let request = &self.attempts.request;
         request.intent.subtract_fee && !request.is_consolidation()
     }
 
-    /// The UTXOs that every attempt of the transfer spends.
+    /// Returns the UTXOs reserved for the transfer, which every attempt spends.
     pub(crate) fn reserved(&self, context: &WalletContext<'_>) -> Result<Vec<Utxo>, PlanError> {
         let transfer = self.attempts.request.intent.transfer;
         let reserved = context.active_wallet.funds.utxos()?.reserved.get(&transfer);
         Ok(reserved.into_iter().flat_map(|utxos| utxos.values().cloned()).collect())
     }
 
-    /// Whether the next attempt is a cancellation, on networks where a child (CPFP) can't help.
+    /// Returns whether the next attempt is a cancellation. For wallets without CPFP support: fails
+    /// if a CPFP child was requested.
     pub(crate) fn cancels(&self) -> Result<bool, PlanError> {
         if let Some(ReturnPurpose::Cpfp { .. }) = self.returns {
             return Err(PlanError::not_yet("a child transaction (CPFP) can't help this wallet"));
@@ -263,7 +290,7 @@ impl<'a> StuckTransfer<'a> {
         Ok(self.returns.is_some())
     }
 
-    /// Reads the signed attempts and the current one.
+    /// Parses the signed attempts and the current one.
     pub(crate) fn earlier<T, E: ToString>(
         &self,
         parse: impl Fn(&[u8]) -> Result<T, E>,
@@ -275,56 +302,61 @@ impl<'a> StuckTransfer<'a> {
             .collect()
     }
 
-    /// The last attempt that pays, from which a replacement is made.
+    /// Returns the latest attempt that makes the payment, on which a replacement is based.
     pub(crate) fn payment(&self) -> Result<&'a AttemptAuthorized, PlanError> {
         let attempts = self.attempts;
         let mut signed = attempts.complete.values().filter(|signed| signed.returns.is_none());
         let last = signed.next_back().map(|signed| &signed.authorized);
         let current = attempts.returns.is_none().then_some(&attempts.current);
-        current.or(last).ok_or_else(|| PlanError::not_yet("no attempt pays"))
+        current.or(last).ok_or_else(|| PlanError::not_yet("there is no payment attempt to replace"))
     }
 }
 
+/// An unsigned transaction produced by a [`Planner`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlannedTx {
+    /// The transaction, in the encoding that [`ChainFamily::decode`] parses.
     pub unsigned: Bytes,
-    /// The maximum fee.
+    /// The maximum fee, in base units of the native asset.
     pub fee: Amount,
 }
 
 /// Why planning failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PlanError {
-    /// Try again later, for example when change has confirmed.
+    /// A temporary obstacle. Retry later, for example once change has confirmed.
     #[error("{0}")]
     NotYet(String),
     /// The payment needs more UTXOs than one transaction can spend.
     #[error("{0}")]
     TooLarge(String),
-    /// The current fees are higher than the max fee.
+    /// Current fees exceed the max fee.
     #[error("{0}")]
     AboveMaxFee(String),
     /// The node expects the payment to fail, for example because the destination rejects it.
     #[error("{0}")]
     WouldFail(String),
-    /// Nothing has to be canceled, because all transactions have expired.
+    /// All attempts have expired, so there is nothing to cancel.
     #[error("all of its transactions have expired")]
     Expired,
-    /// No deposit or change that is on its way can help.
+    /// A permanent failure, which no pending deposit or change can resolve.
     #[error("{0}")]
     Impossible(String),
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "they are passed to `map_err`")]
 impl PlanError {
+    /// Creates a [`Self::NotYet`] from a message or error.
     pub fn not_yet(reason: impl ToString) -> Self {
         Self::NotYet(reason.to_string())
     }
 
+    /// Creates a [`Self::AboveMaxFee`] from a message or error.
     pub fn above_max_fee(reason: impl ToString) -> Self {
         Self::AboveMaxFee(reason.to_string())
     }
 
+    /// Creates a [`Self::Impossible`] from a message or error.
     pub fn impossible(reason: impl ToString) -> Self {
         Self::Impossible(reason.to_string())
     }
@@ -342,7 +374,7 @@ impl From<TransactionError> for PlanError {
     }
 }
 
-/// All attempts that may have been signed, even if the log has no signatures of them.
+/// Returns every attempt that may have been signed, even if the log has no signatures for it.
 pub(crate) fn all_attempts(attempts: &Attempts) -> impl Iterator<Item = &AttemptAuthorized> {
     let signed = attempts.complete.values().map(|signed| &signed.authorized);
     let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);

@@ -1,4 +1,8 @@
-//! The chain-specific parts of a policy: allowlist addresses, contract functions and token IDs.
+//! Validates and canonicalizes the chain-specific parts of a policy: allowlist addresses, contract
+//! functions and token IDs.
+//!
+//! The API, the CLI and the console call [`canonicalize`] on a proposed policy, because the
+//! `domain` crate can't parse these values.
 
 use strongroom_domain::{ErrorCode, Refusal, policy::Policy};
 
@@ -15,8 +19,8 @@ pub enum PolicyAddressError {
     Refused(#[from] Refusal),
 }
 
-/// Converts the policy's addresses and tokens to the form that the log uses. After an error, the policy
-/// may be partly converted.
+/// Rewrites the policy's addresses and token IDs in the canonical form that the event log uses, and
+/// validates its contract functions. After an error, the policy may be partly converted.
 pub fn canonicalize(policy: &mut Policy) -> Result<(), PolicyAddressError> {
     for destination in &mut policy.destinations {
         let address = parse_listed_address(destination.network, destination.address.as_str());

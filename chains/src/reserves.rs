@@ -1,5 +1,8 @@
-//! The wallets of a proof of reserves: verifies the signatures of their keys, and lists what
-//! auditors need to verify them with other software.
+//! The wallet side of a proof of reserves.
+//!
+//! In each *epoch* (one round of the proof), wallet keys sign a message to show that they control
+//! their funds. [`check_reserve`] verifies such a signature in the event log, and [`wallet_lines`]
+//! exports what auditors need to verify it with third-party software.
 
 use crate::{Sender, TransactionError, WalletContext, family::bad, messages};
 use serde::Serialize;
@@ -9,8 +12,8 @@ use strongroom_domain::{
     approval_message, reserves::Proven,
 };
 
-/// Verifies the signature of a wallet's key for the open epoch. `state` is the log's state before
-/// `proven`.
+/// Verifies a wallet key's signature for the open epoch. `state` is the state before the `proven`
+/// event.
 pub(crate) fn check_reserve(state: &State, proven: &Proven) -> Result<(), Refusal> {
     let checked = signature_request(state, proven.wallet).and_then(|(sender, text)| {
         let family = messages(sender.network)?;
@@ -23,7 +26,7 @@ pub(crate) fn check_reserve(state: &State, proven: &Proven) -> Result<(), Refusa
     })
 }
 
-/// The text that a wallet's key signs for the open epoch.
+/// Returns the wallet's sender, and the text that its key must sign for the open epoch.
 fn signature_request(
     state: &State,
     wallet: WalletId,
@@ -36,7 +39,7 @@ fn signature_request(
     Ok((sender, text))
 }
 
-/// Everything that an outsider needs to find a wallet's money on its chain, and to verify its key's
+/// Everything that an auditor needs to find a wallet's funds on chain and verify its key's
 /// signature.
 #[derive(Serialize)]
 struct WalletLine<'a> {
@@ -46,16 +49,16 @@ struct WalletLine<'a> {
     key: &'a Bytes,
     /// `None` if the key has not signed.
     signed: Option<Signed<'a>>,
-    /// The number of clients with an address in the wallet. If it is 0, the wallet holds money from other
-    /// wallets, which can belong to every client.
+    /// The number of clients with an address in the wallet. If it is 0, the wallet is funded from
+    /// other wallets, so its funds may belong to any client.
     clients: usize,
-    /// The tokens that the wallet held, by their names in the log.
+    /// The on-chain ID of each token that the wallet held.
     tokens: BTreeMap<Asset, &'a TokenId>,
-    /// The wallet's addresses, with their paths below the key.
+    /// The wallet's addresses and their derivation paths.
     addresses: BTreeMap<&'a Address, String>,
 }
 
-/// A signed message, as other software verifies it.
+/// A signed message, in the form that third-party software verifies.
 #[derive(Serialize)]
 struct Signed<'a> {
     address: Address,
@@ -63,12 +66,13 @@ struct Signed<'a> {
     signature: &'a str,
 }
 
-/// A line of JSON for each wallet of the open epoch.
+/// Exports the wallets of the open epoch as JSON Lines, one wallet per line. Empty if no epoch is
+/// open.
 pub fn wallet_lines(state: &State) -> Vec<u8> {
     let mut lines = Vec::new();
     let wallets = state.reserves.open().into_iter().flat_map(|open| open.wallets.keys());
     for line in wallets.filter_map(|wallet| wallet_line(state, *wallet)) {
-        // Never fails, because the keys of all maps are texts.
+        // Can't fail: all map keys serialize as strings.
         lines.extend(serde_json::to_vec(&line).unwrap_or_default());
         lines.push(b'\n');
     }

@@ -1,8 +1,11 @@
-//! Addresses (CIP-19): a byte for the kind and the network, the hash of the key or script that spends, and
-//! often the hash of the key that stakes.
+//! Cardano addresses (CIP-19) and network parameters.
 //!
-//! Each address of an MPC key has its own child key. A key in a device has no children, so its addresses
-//! differ in the part that stakes. Nobody has the key for that, and nothing is staked.
+//! An address consists of a header byte (type and network ID), a payment credential (the hash of a
+//! key or script) and often a stake credential.
+//!
+//! With an MPC key, each address has its own child key. A key in a device (an HSM or Vault) has no
+//! children, so its addresses share the payment credential and differ in a synthetic stake
+//! credential. No key exists for that credential, and nothing is staked.
 
 use crate::{
     AddressError, KeyAddressError, KeyError, TransactionError,
@@ -17,26 +20,27 @@ use strongroom_domain::{
     key::{KeyScheme, Protocol},
 };
 
-/// The length of a key's or script's hash (BLAKE2b-224).
+/// The length of a key or script hash (BLAKE2b-224).
 const HASH_BYTES: usize = 28;
 const BOTH_HASHES_BYTES: usize = 2 * HASH_BYTES;
 
-/// The longest text that can be an address.
+/// The maximum length of an address string.
 const MAX_CHARACTERS: usize = 128;
 
-/// Kinds of addresses, in the first four bits. The last bit of a kind says that a script spends.
+// Address types occupy the header's high four bits. A type's lowest bit marks a script payment
+// credential.
 const KEY_AND_STAKE: u8 = 0x00;
 const KEY_ALONE: u8 = 0x60;
 const SCRIPT: u8 = 0x10;
 
-/// Separates this hash from every other use of BLAKE2b.
+/// The domain separator for synthetic stake credentials.
 const HASH_PREFIX: &[u8] = b"strongroom/cardano-address/v1";
 
 pub(super) fn hash_of(key: &[u8]) -> [u8; HASH_BYTES] {
     Blake2b::<U28>::digest(key).into()
 }
 
-/// Reads an address in lower or upper case. Returns its bytes.
+/// Parses an all-lowercase or all-uppercase bech32 address into its bytes.
 pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
     let chain = Chain::for_network(network).map_err(|_| refuse())?;
@@ -51,7 +55,7 @@ pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressErro
             let expected = format!("{}1…", chain.hrp);
             return Err(AddressError::WrongNetwork { actual, network, expected });
         }
-        // Also refuses addresses from before 2020, which begin with `Ae2` or `Ddz`.
+        // This also rejects Byron-era (pre-2020) addresses, which begin with `Ae2` or `Ddz`.
         _ => return Err(refuse()),
     }
     if text != lower && text != text.to_ascii_uppercase() {
@@ -60,13 +64,13 @@ pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressErro
     let checked = CheckedHrpstring::new::<Bech32>(&lower).map_err(|_| AddressError::Checksum)?;
     let bytes: Vec<u8> = checked.byte_iter().collect();
     let (kind, hashes) = bytes.split_first().ok_or_else(refuse)?;
-    // Kinds 0 to 3 have a second hash, for staking. Kinds 6 and 7 have none.
+    // Types 0 to 3 have a stake credential. Types 6 and 7 don't.
     let has_right_length = match (kind >> 4, hashes.len()) {
         (0..=3, length) => length == BOTH_HASHES_BYTES,
         (6 | 7, length) => length == HASH_BYTES,
         _ => false,
     };
-    // The comparison of the text also finds leftover bits at the end.
+    // Re-encoding and comparing also catches stray padding bits.
     if has_right_length && kind & 0x0f == chain.id && encode(chain, &bytes)?.as_str() == lower {
         Ok(bytes)
     } else {
@@ -74,38 +78,39 @@ pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressErro
     }
 }
 
-/// The canonical text of an address with these bytes.
+/// Encodes address bytes in canonical bech32.
 pub(super) fn encode(chain: &Chain, bytes: &[u8]) -> Result<Address, AddressError> {
     let refuse = || AddressError::NotAnAddress { network: chain.network };
     let hrp = Hrp::parse(chain.hrp).map_err(|_| refuse())?;
     Ok(bech32::encode::<Bech32>(hrp, bytes).map_err(|_| refuse())?.parse()?)
 }
 
-/// Whether a script spends what an address gets. Many scripts need more than a payment, and keep one
-/// forever that lacks it.
+/// Returns whether the address's payment credential is a script.
+///
+/// Many scripts require more than a plain payment, and lock the funds of one forever.
 pub fn has_script(network: Network, address: &Address) -> bool {
     let kind = parse(network, address.as_str()).ok().and_then(|bytes| bytes.first().copied());
     kind.is_some_and(|kind| kind & SCRIPT != 0)
 }
 
-/// Whether this key spends what an address gets.
+/// Returns whether `key` is the address's payment key.
 pub(super) fn belongs_to(network: Network, address: &Address, key: &[u8; 32]) -> bool {
     let bytes = parse(network, address.as_str()).unwrap_or_default();
     let hash = bytes.get(1..=HASH_BYTES);
     !has_script(network, address) && hash.is_some_and(|hash| *hash == hash_of(key))
 }
 
-/// The address of a key that isn't staked.
+/// Returns the enterprise address (one without a stake credential) of `key`.
 pub(super) fn from_key(network: Network, key: &[u8]) -> Result<Address, KeyError> {
     let key: &[u8; 32] = key.try_into().map_err(|_length| KeyError)?;
-    // Checks that it is a point of the curve.
+    // Verifies that the key is a point on the curve.
     let key = ed25519::child(key, None)?;
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
     let bytes = [&[KEY_ALONE | chain.id][..], &hash_of(&key)].concat();
     encode(chain, &bytes).map_err(|_| KeyError)
 }
 
-/// The address at `path` below a wallet's key.
+/// Derives the address at `path` from a wallet's public key.
 pub(super) fn at(
     network: Network,
     protocol: Protocol,
@@ -125,7 +130,7 @@ pub(super) fn at(
     Ok(encode(chain, &bytes).map_err(|_| KeyError)?)
 }
 
-/// The key that spends what the address at `path` gets, and its path if it is a child.
+/// Returns the payment key of the address at `path`, and its derivation path if it is a child key.
 pub(super) fn spending_key(
     protocol: Protocol,
     key: &[u8],
@@ -138,15 +143,16 @@ pub(super) fn spending_key(
     }
 }
 
-/// The constants of a network.
+/// The address and slot parameters of a Cardano network.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Chain {
+    /// The network that these parameters describe.
     pub network: Network,
-    /// The prefix of its addresses (CIP-5).
+    /// The bech32 prefix of its addresses (CIP-5).
     pub(super) hrp: &'static str,
-    /// The last four bits of an address's first byte.
+    /// The network ID: the low four bits of an address's header.
     pub(super) id: u8,
-    /// The first slot that took one second, and when it began, in seconds since 1970.
+    /// The first one-second slot, and its start as Unix time in seconds.
     pub(super) first_slot: (u64, u64),
 }
 
@@ -163,6 +169,7 @@ const PREPROD: Chain = Chain {
 impl Chain {
     const ALL: [&'static Self; 2] = [&MAIN, &PREPROD];
 
+    /// Returns the parameters of `network`, or an error if it is not a Cardano network.
     pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
         chain.ok_or_else(|| {
@@ -170,7 +177,8 @@ impl Chain {
         })
     }
 
-    /// When a slot begins. `None` for slots of the first years, which were longer.
+    /// Returns the start time of `slot`. Returns `None` for the network's early slots, which were
+    /// longer than a second.
     pub fn time_of(&self, slot: u64) -> Option<Timestamp> {
         let (first, began) = self.first_slot;
         let start = Timestamp::from_micros(began.checked_mul(1_000_000)?);

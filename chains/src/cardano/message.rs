@@ -1,5 +1,7 @@
-//! Signed messages, which show who controls an address. They have the form of browser wallets (CIP-8, CIP-30's
-//! `signData`): a signature and the key, both in COSE (RFC 9052), in hexadecimal digits with a colon between them.
+//! Cardano message signing, which proves control of an address.
+//!
+//! The format is the one that browser wallets use (CIP-8, and CIP-30's `signData`): a `COSE_Sign1`
+//! and a `COSE_Key` (RFC 9052), hex-encoded and separated by a colon.
 
 use super::{Cardano, address};
 use crate::{
@@ -48,7 +50,7 @@ impl MessageScheme for Cardano {
     }
 }
 
-/// The protected header of a message by this address.
+/// Returns the COSE protected header for a message signed by `address`.
 fn header(network: Network, address: &Address) -> Result<Vec<u8>, TransactionError> {
     let bytes = address::parse(network, address.as_str()).map_err(bad)?;
     protected(&bytes).map_err(bad)
@@ -61,8 +63,8 @@ fn protected(address: &[u8]) -> Encoded {
     Ok(to.into_writer())
 }
 
-/// The bytes that the key signs: COSE's `Sig_structure`. They can't be a transaction's, because for
-/// a transaction the key signs a hash, which is shorter.
+/// Encodes COSE's `Sig_structure`, which is what the key signs. It can't be mistaken for a
+/// transaction, for which the key signs a hash, because it is longer.
 fn bytes_to_sign(header: &[u8], text: &str) -> Encoded {
     let mut to = Encoder::new(Vec::new());
     to.array(4)?.str("Signature1")?.bytes(header)?.bytes(&[])?.bytes(text.as_bytes())?;
@@ -89,7 +91,8 @@ fn encode_signature(
     ))
 }
 
-/// The key and the signature, which are at the ends of the two parts.
+/// Extracts the public key and the signature, which are the trailing bytes of their COSE
+/// structures.
 fn key_and_signature(text: &str) -> Option<([u8; 32], [u8; 64])> {
     let (signed, key) = text.split_once(':')?;
     let signed = hex::decode(signed).ok()?;

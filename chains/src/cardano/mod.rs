@@ -1,10 +1,13 @@
-//! Cardano: payments of ADA and of native tokens. Nothing here holds a private key or asks a node.
+//! The Cardano chain family: payments of ADA and native tokens. This module handles no private keys
+//! and does no I/O.
 //!
-//! Transactions spend outputs, which have ADA and often tokens. All transactions of a transfer spend the same
-//! ones, so at most one can take effect. What the spent outputs have is in no transaction, but the chain accepts only
-//! a transaction that spends exactly what it pays, so a wrong amount in the log can't cost anything.
+//! Cardano uses UTXOs, each holding ADA and often tokens. All attempts (candidate transactions) of
+//! a transfer spend the same UTXOs, so at most one can confirm. A transaction doesn't state its
+//! input amounts, so they come from the event log. A wrong amount there can't lose funds, because
+//! the chain accepts only transactions that balance exactly.
 //!
-//! Every output must have some ADA. So a payment of tokens takes ADA along, which counts as a part of its cost.
+//! Every output must hold a minimum amount of ADA. The ADA that accompanies a token payment counts
+//! toward the transfer's cost.
 
 mod address;
 mod message;
@@ -33,7 +36,7 @@ use strongroom_domain::{
 };
 use transaction::{Output, Transaction};
 
-/// Cardano and its testnets.
+/// The [`ChainFamily`] for Cardano and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Cardano;
 
@@ -100,7 +103,7 @@ impl ChainFamily for Cardano {
         let spent_amounts =
             spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
         if add_up(spent_amounts)? != total {
-            return Err(bad("it pays more or less than the log's UTXOs have"));
+            return Err(bad("its outputs and fee don't add up to the UTXO amounts in the log"));
         }
         let cost = Amount::new(transaction.fee.into()).checked_add(lovelace_with_tokens);
         let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
@@ -170,7 +173,7 @@ impl ChainFamily for Cardano {
     }
 }
 
-/// The UTXOs that the log has reserved for the transfer.
+/// Returns the UTXOs reserved for the context's transfer, or for any transfer if it names none.
 fn reserved<'a>(
     context: &WalletContext<'a>,
 ) -> Result<BTreeMap<transaction::Input, &'a Utxo>, TransactionError> {
@@ -183,7 +186,8 @@ fn reserved<'a>(
         .collect())
 }
 
-/// What each key signs. Refuses other keys than those of the spent outputs.
+/// Returns one signing payload per required key. Fails unless the transaction's witness keys are
+/// exactly the payment keys of the spent outputs.
 fn sign(
     context: &WalletContext<'_>,
     spent: &[&Utxo],
@@ -194,19 +198,20 @@ fn sign(
     let keys_and_paths = spent.iter().map(|utxo| address::spending_key(protocol, key, utxo.path));
     let paths_by_key: BTreeMap<_, _> = keys_and_paths.collect::<Result<_, _>>().map_err(bad)?;
     if !paths_by_key.keys().eq(&transaction.keys) {
-        return Err(bad("other keys would sign than those of the addresses that pay"));
+        return Err(bad("its witness keys are not the keys of the addresses that it spends from"));
     }
     let id = transaction.id()?;
     let sign = |path| SigningPayload { path, message: id.to_vec() };
     Ok(paths_by_key.into_values().map(sign).collect())
 }
 
-/// What a transaction pays.
+/// A summary of a transaction's outputs.
 struct Paid {
+    /// The payments, excluding change and `lovelace_with_tokens`.
     payments: Vec<Payment>,
-    /// The coins that a payment of tokens takes along.
+    /// The ADA that accompanies a token payment.
     lovelace_with_tokens: Amount,
-    /// All outputs and the fee, by asset.
+    /// The sum of all outputs and the fee, by asset.
     total: AssetAmounts,
 }
 

@@ -1,11 +1,14 @@
-//! Converts outputs to what the log calls them. Transactions have addresses as bytes, and name tokens by their minting
-//! policy.
+//! Translates a Cardano transaction output into the event log's types.
+//!
+//! Transactions hold addresses as raw bytes and identify tokens by minting policy and name, whereas
+//! the log uses [`Address`] and the assets listed in the institution's policy.
 
 use super::{Chain, address, token::asset_of, transaction::Output};
 use crate::{TransactionError, WalletContext, family::bad};
 use strongroom_domain::{Address, Amount, AssetAmounts};
 
-/// What an output has of each token of the policy. Refuses other tokens.
+/// Returns an output's token amounts by asset. Fails if the institution's policy doesn't list one
+/// of the tokens.
 pub(super) fn tokens(
     context: &WalletContext<'_>,
     output: &Output,
@@ -17,7 +20,7 @@ pub(super) fn tokens(
     sums.collect()
 }
 
-/// The address of an output, if it is one of this network.
+/// Returns an output's address. Fails unless it is a supported address on this network.
 pub(super) fn payee(chain: &Chain, output: &Output) -> Result<Address, TransactionError> {
     let address = address::encode(chain, &output.to).map_err(bad)?;
     address::parse(chain.network, address.as_str()).map_err(bad)?;

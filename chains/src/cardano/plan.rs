@@ -1,8 +1,11 @@
-//! Plans transactions: chooses UTXOs and a fee. Nodes replace no transaction, so another one follows only after
-//! the earlier ones have expired, or were refused because fees have risen.
+//! Coin selection and fee calculation for Cardano: the server's [`Planner`] implementation.
 //!
-//! Every output must have some ADA, about 1.2 if it has a token. So change that is too small goes to the fee, or
-//! another UTXO is added. A payment of tokens takes ADA along, which counts as a part of its fee.
+//! Cardano has no replace-by-fee. A transfer gets a new attempt (candidate transaction) only after
+//! the earlier ones have expired, or were rejected because fees rose.
+//!
+//! Every output must hold a minimum amount of ADA, about 1.2 if it carries a token. Change below
+//! the minimum goes to the fee, unless another UTXO can be added. The ADA that accompanies a token
+//! payment counts toward the transfer's fee.
 
 use super::{
     Cardano, Chain, address,
@@ -21,35 +24,36 @@ use strongroom_domain::{
     wallet::{Tier, Utxo},
 };
 
-/// What a node says that transactions cost now, and until when they can be valid.
+/// The current protocol fee parameters and slot, as reported by a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CardanoTxParams {
-    /// In lovelace for each byte of a transaction (`minFeeA`).
+    /// The fee per transaction byte, in lovelace (`minFeeA`).
     pub per_byte: u64,
-    /// In lovelace for each transaction (`minFeeB`).
+    /// The fixed fee per transaction, in lovelace (`minFeeB`).
     pub per_transaction: u64,
-    /// What an output must have for each of its bytes, in lovelace (`coinsPerUTxOByte`).
+    /// The minimum output value per output byte, in lovelace (`coinsPerUTxOByte`).
     pub per_output_byte: u64,
-    /// The slot of the last block.
+    /// The slot of the latest block.
     pub slot: u64,
 }
 
-/// A transaction can get into a block for this long after the last one, in slots of a second. Busy days have kept
-/// transactions waiting for an hour.
+/// A transaction's time to live from the latest block, in one-second slots. Congestion has delayed
+/// transactions by an hour.
 const VALID_SLOTS: u64 = 2 * 3_600;
 
-/// The most UTXOs in a transaction. Each may need a signature of its own.
+/// The maximum number of inputs per transaction. Each may need its own signature.
 const MAX_INPUTS: usize = 100;
 
-/// What the ledger counts for an output besides its bytes.
+/// The bytes that Cardano adds to an output's size when computing its minimum value.
 const OUTPUT_OVERHEAD: u64 = 160;
 
-/// Today's `coinsPerUTxOByte`, for checks without a node.
+/// The current `coinsPerUTxOByte`, for checks that run without a node.
 const PER_OUTPUT_BYTE: u64 = 4_310;
 
-/// An estimate of a sweep's size without inputs, with a few tokens, and what an input adds to it.
+/// The estimated size of a sweep with a few tokens, excluding its inputs.
 const SWEEP_BYTES: u64 = 400;
+/// The estimated size that each input adds.
 const INPUT_BYTES: u64 = 140;
 
 impl Planner for Cardano {
@@ -67,10 +71,10 @@ impl Planner for Cardano {
         let utxos = Utxos::for_request(payer, request)?;
         let max_fee = lovelace(intent.max_fee);
         if request.is_automatic() {
-            // An internal transfer also moves the tokens of its UTXOs.
+            // An automatic internal transfer also moves any tokens in its UTXOs.
             let pays = builder.pays(request, &utxos.free)?;
             return match builder.build(&utxos.free, Some(&pays), max_fee, max_fee) {
-                // It can't choose other UTXOs, so waiting doesn't help.
+                // Its inputs are fixed, so waiting won't help.
                 Err(PlanError::NotYet(reason)) => Err(PlanError::Impossible(reason)),
                 built => built,
             };
@@ -79,8 +83,8 @@ impl Planner for Cardano {
         let mut chosen = utxos.needed_utxos()?;
         let mut others: Vec<&Utxo> =
             utxos.free.iter().filter(|utxo| !chosen.contains(utxo)).collect();
-        // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
-        // because others leave more change.
+        // `pop` takes from the end. Prefer the UTXOs with the most of the token being paid, then
+        // those without tokens, which keep the change small.
         others.sort_by_key(|utxo| {
             let token =
                 if intent.asset.is_native() { Amount::ZERO } else { utxo.amount_in(intent.asset) };
@@ -88,13 +92,13 @@ impl Planner for Cardano {
         });
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
         loop {
-            // While there are others, small change doesn't go to the fee, because another UTXO costs less.
+            // While other UTXOs remain, adding one is cheaper than losing small change to the fee.
             let max_lost_change = if others.is_empty() { max_fee } else { 0 };
             match builder.build(&chosen, Some(&pays), max_fee, max_lost_change) {
                 Err(PlanError::NotYet(reason)) => match others.pop() {
                     Some(utxo) if chosen.len() < MAX_INPUTS => chosen.push(utxo.clone()),
                     Some(_) => return Err(too_large()),
-                    // Change of other transfers may come back.
+                    // Pending transfers may still return change.
                     None if has_reserved => return Err(PlanError::NotYet(reason)),
                     None => return Err(PlanError::Impossible(reason)),
                 },
@@ -140,19 +144,20 @@ impl Planner for Cardano {
     }
 }
 
-/// The smallest payment of coins to an address. The output of a payment of tokens gets as much in addition.
+/// Returns the minimum ADA payment to an address, in lovelace. A token payment carries as much in
+/// addition to the token.
 pub(super) fn min_payment(to: &[u8]) -> Result<u64, TransactionError> {
     let output = Output { to: to.to_vec(), lovelace: u32::MAX.into(), tokens: Bundle::new() };
     min_lovelace(&output, PER_OUTPUT_BYTE)
 }
 
-/// What an output must have, in lovelace (CIP-55).
+/// Returns the minimum value of `output`, in lovelace (CIP-55).
 fn min_lovelace(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
     let size = u64::try_from(output.size()?).unwrap_or(u64::MAX);
     size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(too_much)
 }
 
-/// An amount in lovelace. Larger ones than 2^64 are cut, because no wallet has as much.
+/// Converts an amount to lovelace, saturating at `u64::MAX`, which no wallet can hold.
 fn lovelace(amount: Amount) -> u64 {
     u64::try_from(amount.units()).unwrap_or(u64::MAX)
 }
@@ -165,16 +170,17 @@ fn too_large() -> PlanError {
     PlanError::TooLarge("it needs more UTXOs than one transaction can spend".to_owned())
 }
 
-/// What the destinations get.
+/// The outputs that pay a transfer's recipients.
 struct Pays {
     /// Only a batch has more than one.
     outputs: Vec<Output>,
-    /// Whether the fee comes out of it.
+    /// Whether the fee is subtracted from the payment.
     subtract_fee: bool,
-    /// The coins that a payment of tokens needs besides. They count as a part of its fee.
+    /// The ADA that must accompany a token payment. It counts toward the fee.
     lovelace_with_token: u64,
 }
 
+/// Builds transactions for one wallet at the current protocol parameters.
 struct Builder<'a> {
     network: Network,
     tier: Tier,
@@ -202,7 +208,8 @@ impl<'a> Builder<'a> {
         Ok(Self { network, tier, protocol, key, tokens, tx_params, change })
     }
 
-    /// What a transfer pays. The tokens in `moved_utxos` go to the same place.
+    /// Returns the payment outputs for `request`. An ADA payment also carries any tokens in
+    /// `moved_utxos`.
     fn pays(&self, request: &TransferRequest, moved_utxos: &[Utxo]) -> Result<Pays, PlanError> {
         if request.is_batch() {
             let output = |withdrawal: &BatchWithdrawal| {
@@ -224,7 +231,7 @@ impl<'a> Builder<'a> {
             return Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
-        // A placeholder that takes as many bytes as the real amount of coins.
+        // A placeholder with the same encoded size as the real amount.
         let lovelace = u32::MAX.into();
         let output = Output { to, lovelace, tokens: [(unit, amount)].into() };
         let lovelace_with_token = min_lovelace(&output, self.tx_params.per_output_byte)?;
@@ -232,7 +239,7 @@ impl<'a> Builder<'a> {
         Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token })
     }
 
-    /// What UTXOs have together.
+    /// Sums the lovelace and tokens in `utxos`.
     fn sums(&self, utxos: &[Utxo]) -> Result<(u64, Bundle), TransactionError> {
         let mut sum = 0_u64;
         let mut tokens = Bundle::new();
@@ -250,9 +257,11 @@ impl<'a> Builder<'a> {
         Ok((sum, tokens))
     }
 
-    /// Builds the transaction that spends all these UTXOs. Without `pays`, everything returns to the wallet.
-    /// Change that is too small goes to the fee, up to `max_lost_change`. Fails with [`PlanError::NotYet`] only if
-    /// more UTXOs would help.
+    /// Builds a transaction that spends all of `utxos`. If `pays` is `None`, everything returns to
+    /// the wallet, which makes it a cancellation.
+    ///
+    /// Change below the minimum output value goes to the fee, up to `max_lost_change`. Fails with
+    /// [`PlanError::NotYet`] only if more UTXOs would help.
     fn build(
         &self,
         utxos: &[Utxo],
@@ -287,7 +296,7 @@ impl<'a> Builder<'a> {
         Ok((PlannedTx { unsigned, fee }, Spends::Utxos(spends)))
     }
 
-    /// A transaction without a fee and without change.
+    /// Builds a transaction with a placeholder fee and no change output.
     fn draft(&self, utxos: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
         let inputs = utxos
             .iter()
@@ -302,14 +311,15 @@ impl<'a> Builder<'a> {
         let mut keys = utxos.iter().map(key).collect::<Result<Vec<_>, _>>().map_err(bad)?;
         keys.sort_unstable();
         keys.dedup();
-        // Custodians need days to visit the signers of a cold wallet, so its transactions never expire.
+        // Offline signing for a cold wallet takes days, so its transactions never expire.
         let expires = self.tier != Tier::Cold;
         let ttl = expires.then(|| self.tx_params.slot.saturating_add(VALID_SLOTS));
-        // A placeholder that takes as many bytes as the real fee.
+        // A placeholder with the same encoded size as the real fee.
         Ok(Transaction { inputs, outputs, fee: u32::MAX.into(), ttl, keys })
     }
 
-    /// The lowest fee that nodes accept.
+    /// Returns the minimum fee that nodes accept for `transaction`. Fails if it exceeds the size
+    /// limit.
     fn fee(&self, transaction: &Transaction) -> Result<u64, PlanError> {
         let size = transaction.unsigned()?.len();
         if size > MAX_BYTES {
@@ -321,7 +331,7 @@ impl<'a> Builder<'a> {
         Ok(fee.ok_or_else(too_much)?)
     }
 
-    /// Takes the fee out of the change.
+    /// Completes `draft`, paying the fee from the change.
     fn out_of_change(
         &self,
         draft: Transaction,
@@ -338,22 +348,23 @@ impl<'a> Builder<'a> {
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
             let reason = format!(
-                "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
-                 for what the change must have"
+            "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
+            a minimum change output"
             );
             return Err(PlanError::NotYet(reason));
         }
         Ok(Transaction { fee: left, ..draft })
     }
 
-    /// Takes the fee out of the payment. The change belongs to others, so it stays as it is.
+    /// Completes `draft`, paying the fee from the payment. The change belongs to other clients, so
+    /// it is left intact.
     fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
         let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
         } else if change.lovelace >= min_lovelace(&change, self.tx_params.per_output_byte)? {
             add_output(&draft, change)
         } else {
-            let reason = "the change would have less than an output must have";
+            let reason = "the change would be below the minimum output value";
             return Err(PlanError::NotYet(reason.to_owned()));
         };
         let fee = self.fee(&transaction)?;
@@ -378,7 +389,7 @@ fn add_output(to: &Transaction, output: Output) -> Transaction {
     Transaction { outputs, ..to.clone() }
 }
 
-/// What is left of UTXOs after a payment.
+/// Returns the lovelace and tokens that remain after funding the output `paid`.
 fn subtract_payment(
     lovelace: u64,
     mut tokens: Bundle,

@@ -1,5 +1,7 @@
-//! Native tokens: `native:` followed by the id of the minting policy and the token's name, in hexadecimal
-//! digits, as explorers write them.
+//! Maps between Cardano native tokens and the assets listed in the institution's policy.
+//!
+//! A token ID is `native:` followed by the minting policy ID and the asset name in hex, as block
+//! explorers display them.
 
 use crate::{AddressError, TransactionError, family::bad};
 use strongroom_domain::{Asset, Network, Token, TokenId, Tokens};
@@ -8,12 +10,12 @@ const STANDARD: &str = "native";
 const POLICY_BYTES: usize = 28;
 const MAX_NAME_BYTES: usize = 32;
 
-/// A token as transactions name it. In the order of canonical CBOR: shorter names first.
+/// A token's on-chain identifier. Sorts in canonical CBOR order, with shorter names first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Unit {
-    /// The id of the minting policy, which says who can create the token.
+    /// The ID of the minting policy, which controls who can mint the token.
     pub(super) policy: [u8; POLICY_BYTES],
-    /// The name's length, which comes before the name because of the order.
+    /// The name's length. Declared before `name` so that the derived `Ord` compares it first.
     length: usize,
     pub(super) name: Vec<u8>,
 }
@@ -35,7 +37,7 @@ impl Unit {
     }
 }
 
-/// Checks that wallets can hold such a token. Returns its name in lower case.
+/// Verifies that `id` names a native token, and returns it in lowercase.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if id.standard() != STANDARD {
         return Err(AddressError::token_standard(network, id, STANDARD));
@@ -45,13 +47,13 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
     Ok(id.clone().with_contract(text.to_ascii_lowercase().parse()?))
 }
 
-/// The token that the institution's policy has for an asset.
+/// Looks up an asset's on-chain identifier in the institution's policy.
 pub(super) fn unit_of(tokens: &Tokens, asset: Asset) -> Result<Unit, TransactionError> {
     let unit = tokens.get(asset).and_then(Unit::from_token);
     unit.ok_or_else(|| TransactionError(format!("the policy has no token {asset} of Cardano")))
 }
 
-/// The asset that the institution's policy has for a token.
+/// Looks up the asset for an on-chain identifier in the institution's policy.
 pub(super) fn asset_of(
     tokens: &Tokens,
     network: Network,
@@ -62,7 +64,8 @@ pub(super) fn asset_of(
     entry.map(|(asset, _)| asset).ok_or_else(|| bad("the policy admits no such token"))
 }
 
-/// The asset that the institution's policy has for a token, which is written as nodes do.
+/// Looks up the asset for a token as nodes report it: policy ID and name, in hex. Returns `None` if
+/// the institution's policy doesn't list the token.
 pub fn asset_named(tokens: &Tokens, network: Network, text: &str) -> Option<Asset> {
     asset_of(tokens, network, &Unit::parse(text)?).ok()
 }

@@ -1,7 +1,11 @@
-//! The only transactions that we sign: inputs, outputs, a fee and an expiry (Conway's CDDL). Certificates,
-//! withdrawals of rewards, mints, scripts and collateral have no place in them.
+//! CBOR encoding of the only Cardano transactions that Strongroom signs.
 //!
-//! An unsigned transaction is the signed one with zeros for its signatures, so its size is known.
+//! They consist of inputs, outputs, a fee and an optional expiry (a subset of the Conway-era CDDL).
+//! Certificates, reward withdrawals, minting, scripts and collateral can't be represented, so
+//! signers reject them.
+//!
+//! An unsigned transaction is encoded like the signed one with all-zero signatures, so its final
+//! size, and therefore its fee, is known in advance.
 
 use super::token::Unit;
 use crate::{TransactionError, family::bad};
@@ -14,30 +18,32 @@ use minicbor::{
 use std::{collections::BTreeMap, convert::Infallible};
 use strongroom_domain::wallet::OutPoint;
 
-/// The most that a transaction can have (the protocol's `maxTxSize`).
+/// The maximum transaction size (the protocol's `maxTxSize`).
 pub(super) const MAX_BYTES: usize = 16_384;
 
-/// CBOR's tag for a list that is a set.
+/// The CBOR tag that marks an array as a set.
 const SET: Tag = Tag::new(258);
 
+/// The placeholder signature in an unsigned transaction.
 pub(super) const UNSIGNED: [u8; 64] = [0; 64];
 
-/// What an output has of each token.
+/// The amount of each token in an output.
 pub(super) type Bundle = BTreeMap<Unit, u64>;
 
+/// A transaction body and the keys that must sign it. `inputs` and `keys` are sorted and unique.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
     pub(super) inputs: Vec<Input>,
     pub(super) outputs: Vec<Output>,
     /// In lovelace.
     pub(super) fee: u64,
-    /// The slot from which on no block can contain it. `None` if it never expires.
+    /// The first slot in which the transaction is no longer valid. `None` if it never expires.
     pub(super) ttl: Option<u64>,
     /// The keys that must sign.
     pub(super) keys: Vec<[u8; 32]>,
 }
 
-/// An output that is spent.
+/// A reference to the output being spent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Input {
     pub(super) transaction: [u8; 32],
@@ -48,7 +54,7 @@ pub(super) struct Input {
 pub(super) struct Output {
     /// The bytes of the address.
     pub(super) to: Vec<u8>,
-    /// In lovelace.
+    /// The ADA amount.
     pub(super) lovelace: u64,
     pub(super) tokens: Bundle,
 }
@@ -57,7 +63,7 @@ type Writer = Encoder<Vec<u8>>;
 type Encoded = Result<(), encode::Error<Infallible>>;
 
 impl Transaction {
-    /// Reads an unsigned transaction. Refuses everything that [`Self::encode`] wouldn't have written.
+    /// Parses an unsigned transaction. Rejects anything that [`Self::encode`] would not produce.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, TransactionError> {
         let (transaction, signatures) = Self::parse_signed(bytes)?;
         if signatures.iter().all(|signature| *signature == UNSIGNED) {
@@ -67,16 +73,16 @@ impl Transaction {
         }
     }
 
-    /// Reads a signed transaction of ours, and returns its signatures in the order of its keys.
+    /// Parses one of our signed transactions. The signatures are returned in the order of `keys`.
     pub(super) fn parse_signed(bytes: &[u8]) -> Result<(Self, Vec<[u8; 64]>), TransactionError> {
         if bytes.len() > MAX_BYTES {
-            return Err(bad(format!("{} bytes are more than a transaction has", bytes.len())));
+            return Err(bad(format!("{} bytes exceed the maximum transaction size", bytes.len())));
         }
         let expected = "expected inputs, outputs, a fee, an expiry and signatures, in the form that \
                      Strongroom writes, and nothing else";
         let (transaction, signatures) =
             Self::read(&mut Decoder::new(bytes)).map_err(|_| bad(expected))?;
-        // Otherwise something could count twice.
+        // Strict ordering rules out duplicates, which could otherwise be counted twice.
         let is_sorted = transaction.inputs.is_sorted_by(|a, b| a < b)
             && transaction.keys.is_sorted_by(|a, b| a < b);
         if is_sorted && transaction.encode(&signatures)? == bytes {
@@ -86,8 +92,8 @@ impl Transaction {
         }
     }
 
-    /// Reads only what a transaction can choose, and skips the keys and tags in between.
-    /// [`Self::parse_signed`] compares everything.
+    /// Decodes the variable fields without checking map keys or tags. [`Self::parse_signed`]
+    /// verifies those by re-encoding.
     fn read(from: &mut Decoder<'_>) -> Result<(Self, Vec<[u8; 64]>), decode::Error> {
         from.array()?;
         let fields = from.map()?;
@@ -124,12 +130,12 @@ impl Transaction {
         Ok(to.into_writer())
     }
 
-    /// The bytes with zeros for the signatures.
+    /// Encodes the transaction with all-zero signatures.
     pub(super) fn unsigned(&self) -> Result<Vec<u8>, TransactionError> {
         self.encode(&vec![UNSIGNED; self.keys.len()])
     }
 
-    /// What the keys sign. It is also the transaction's id.
+    /// Returns the hash of the body, which is both the transaction ID and the message to sign.
     pub(super) fn id(&self) -> Result<[u8; 32], TransactionError> {
         let mut to = Encoder::new(Vec::new());
         self.write_body(&mut to).map_err(bad)?;
@@ -139,16 +145,16 @@ impl Transaction {
     fn write(&self, to: &mut Writer, signatures: &[[u8; 64]]) -> Encoded {
         to.array(4)?;
         self.write_body(to)?;
-        // Another map has what proves that the transaction may spend: 0 are the keys with their signatures.
+        // The witness set is a map, in which key 0 holds the public keys and their signatures.
         to.map(1)?.u8(0)?.tag(SET)?.array(count(signatures.len()))?;
         for (key, signature) in self.keys.iter().zip(signatures) {
             to.array(2)?.bytes(key)?.bytes(signature)?;
         }
-        // `true` says that no script fails, because there is none, and `null` that there is no metadata.
+        // The validity flag is `true` because no script can fail, and the metadata is `null`.
         to.bool(true)?.null()?.ok()
     }
 
-    /// The body is a map: 0 are the inputs, 1 the outputs, 2 is the fee, and 3 the expiry.
+    /// Encodes the body, a map with the keys 0 (inputs), 1 (outputs), 2 (fee) and 3 (TTL).
     fn write_body(&self, to: &mut Writer) -> Encoded {
         let fields = if self.ttl.is_some() { 4 } else { 3 };
         to.map(fields)?.u8(0)?.tag(SET)?.array(count(self.inputs.len()))?;
@@ -168,7 +174,7 @@ impl Transaction {
 }
 
 impl Input {
-    /// `None` if the log has no transaction id of 32 bytes there.
+    /// Returns `None` unless the txid is 32 bytes of hex.
     pub(super) fn from_outpoint(outpoint: &OutPoint) -> Option<Self> {
         let transaction = hex::decode(outpoint.txid.as_str()).ok()?.try_into().ok()?;
         Some(Self { transaction, index: outpoint.vout })
@@ -218,7 +224,7 @@ impl Output {
         to.ok()
     }
 
-    /// The size in a transaction, in bytes.
+    /// Returns the encoded size in bytes.
     pub(super) fn size(&self) -> Result<usize, TransactionError> {
         let mut to = Encoder::new(Vec::new());
         self.write(&mut to).map_err(bad)?;
@@ -230,7 +236,7 @@ fn count(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }
 
-/// Refuses a list or map whose length isn't at its start, because we never write this encoding.
+/// Rejects indefinite-length arrays and maps, which we never encode.
 fn known_length(length: Option<u64>) -> Result<u64, decode::Error> {
     length.ok_or_else(|| decode::Error::message("a list without a length"))
 }

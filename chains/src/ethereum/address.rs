@@ -1,23 +1,29 @@
-//! Account addresses (EIP-55). Mixed case in their letters is a checksum.
+//! EVM addresses: parsing, derivation from a public key, and EIP-55 checksum encoding.
+//!
+//! EIP-55 encodes a checksum in the case of the hex letters. The checksummed form is canonical;
+//! all-lowercase and all-uppercase input is accepted without a checksum.
 
 use super::{keccak256, right_aligned};
 use crate::{AddressError, KeyError};
 use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
 use strongroom_domain::{Address, Network};
 
+/// The raw bytes of an address.
 pub(super) type Account = [u8; 20];
 
-/// Reads an address, and verifies its checksum if it has one. The network is only for the error.
+/// Parses an address into its EIP-55 form, verifying the checksum if it is mixed-case. `network` is
+/// used only in errors.
 pub fn parse_address(network: Network, text: &str) -> Result<Address, AddressError> {
     account(network, text).and_then(encode)
 }
 
-/// The account of a compressed secp256k1 key: the last 20 bytes of the Keccak-256 of the
-/// uncompressed point without its first byte (Yellow Paper, appendix F).
+/// Returns the address of a compressed secp256k1 key: the last 20 bytes of the Keccak-256 of the
+/// uncompressed point without its tag byte (Yellow Paper, appendix F).
 pub fn address_of(key: &[u8; 33]) -> Result<Address, KeyError> {
     encode(account_of(key)?).map_err(|_| KeyError)
 }
 
+/// Like [`parse_address`], but returns the raw bytes.
 pub(super) fn account(network: Network, text: &str) -> Result<Account, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
     let digits = text.strip_prefix("0x").ok_or_else(refuse)?;
@@ -42,7 +48,7 @@ pub(super) fn encode(account: Account) -> Result<Address, AddressError> {
     with_checksum(&account, &keccak256(hex::encode(account)))
 }
 
-/// Writes bytes in hex. A letter is in upper case if the hash has 8 or more in its place.
+/// Hex-encodes `bytes`, uppercasing each letter whose corresponding nibble in `hash` is 8 or more.
 pub(crate) fn with_checksum(bytes: &[u8], hash: &[u8; 32]) -> Result<Address, AddressError> {
     let mut text = String::from("0x");
     for (digit, hash_digit) in hex::encode(bytes).chars().zip(hex::encode(hash).chars()) {

@@ -1,7 +1,9 @@
-//! Adds a signature to an unsigned transaction, after checking that the network recovers the wallet
-//! as its sender.
+//! Assembly and decoding of signed EVM transactions.
 //!
-//! Tron's and Starknet's signatures have the same form.
+//! Signers produce a bare ECDSA signature `r ‖ s`. This module finds its recovery bit (y parity),
+//! which also verifies that the network will recover the wallet as the sender.
+//!
+//! Tron and Starknet use the same signature format, and share [`SignatureWithParity`].
 
 use super::{
     Chain, DecodeError, Eip1559Fields, UnsignedTx, address, encoding::malformed, keccak256,
@@ -13,31 +15,36 @@ use bitcoin::secp256k1::{
 };
 use strongroom_domain::{Address, Bytes, Txid};
 
+/// Why a signed transaction can't be assembled or verified.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AssembleError {
+    /// The wallet's public key is invalid.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// Every signature has a second form with high *s*, which EIP-2 forbids.
+    /// The signature is in the malleable high-*s* form, which EIP-2 forbids.
     #[error("the signature's s is above half of the group order: expected n - s (EIP-2)")]
     HighS,
-    /// The signature is another key's, or for another message.
+    /// The signature is from a different key, or for a different message.
     #[error("the signature does not verify under the wallet's key")]
     BadSignature,
+    /// The raw bytes are not a signed form of the expected transaction.
     #[error("the bytes are not this transaction with signatures")]
     NotThisTransaction,
 }
 
-/// A signed payment and its sender.
+/// A decoded signed transaction and its sender.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedView {
+    /// The transaction hash, in hex without a `0x` prefix.
     pub id: Txid,
-    /// The owner of the signature.
+    /// The address recovered from the signature.
     pub sender: Address,
+    /// The transaction without its signature.
     pub unsigned: UnsignedTx,
 }
 
 impl UnsignedTx {
-    /// Adds the signature `r ‖ s` after verifying it. `key` is the wallet's compressed key.
+    /// Verifies the signature `r ‖ s` and attaches it. `key` is the sender's compressed public key.
     pub fn assemble(
         &self,
         key: &[u8; 33],
@@ -48,7 +55,8 @@ impl UnsignedTx {
         Ok(SignedTx { id: hex::encode(keccak256(&raw)).into(), raw: raw.into() })
     }
 
-    /// Checks that `raw` is this transaction, signed by `key`. It has the parity bit, so only one key must be recovered.
+    /// Verifies that `raw` is this transaction, signed by `key`. `raw` includes the parity bit, so
+    /// a single key recovery is enough.
     pub(super) fn check_signed(
         &self,
         key: &[u8; 33],
@@ -66,7 +74,7 @@ impl UnsignedTx {
     }
 }
 
-/// Verifies the signature `r ‖ s`, and computes the parity bit with which networks recover its key.
+/// Verifies the signature `r ‖ s`, and finds the parity bit that recovers `key`.
 pub(crate) fn with_parity(
     key: &[u8; 33],
     digest: &[u8; 32],
@@ -77,13 +85,13 @@ pub(crate) fn with_parity(
     if even.has_high_s() {
         return Err(AssembleError::HighS);
     }
-    // There is a single parity bit, so the two rare cases with a reduced x can't be encoded.
+    // With a single parity bit, the two rare recovery IDs for an overflowed x can't be encoded.
     let candidates = [even, SignatureWithParity { is_odd: true, ..even }];
     let valid = candidates.into_iter().find(|signature| signer_of(digest, signature) == Some(*key));
     valid.ok_or(AssembleError::BadSignature)
 }
 
-/// Reads a signed payment of our form, and recovers its sender.
+/// Decodes a signed transaction in the form that Strongroom produces, and recovers its sender.
 pub fn decode_signed(chain: Chain, raw: &[u8]) -> Result<SignedView, DecodeError> {
     let (payment, signature) = Eip1559Fields::decode_signed(raw)?;
     let unsigned = UnsignedTx::validated(chain, payment)?;
@@ -92,7 +100,7 @@ pub fn decode_signed(chain: Chain, raw: &[u8]) -> Result<SignedView, DecodeError
     Ok(SignedView { id: hex::encode(keccak256(raw)).into(), sender, unsigned })
 }
 
-/// The account that made a signature.
+/// Recovers the address that made a signature.
 pub(super) fn sender(digest: &[u8; 32], signature: &SignatureWithParity) -> Option<Address> {
     address::address_of(&signer_of(digest, signature)?).ok()
 }
@@ -107,17 +115,18 @@ pub(crate) fn signer_of(digest: &[u8; 32], signature: &SignatureWithParity) -> O
     Some(SECP.recover_ecdsa(&Message::from_digest(*digest), &signature).ok()?.serialize())
 }
 
+/// A recoverable ECDSA signature.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SignatureWithParity {
-    /// Two numbers of 32 bytes each, big-endian.
+    /// `r` and `s` as 32-byte big-endian integers.
     pub(super) r_and_s: [u8; 64],
-    /// The parity of the nonce point's y, which chooses one of the two keys that the signature fits.
+    /// The parity of the nonce point's y coordinate, which selects one of the two candidate keys.
     pub(super) is_odd: bool,
 }
 
 impl SignatureWithParity {
-    /// Reads `r ‖ s ‖ v` in hex. Wallets write `v` as the parity itself, or add 27, or add 35 and
-    /// twice the chain id (EIP-155).
+    /// Parses hex-encoded `r ‖ s ‖ v`. Wallets encode `v` as the bare parity, as parity + 27, or as
+    /// parity + 35 + twice the chain ID (EIP-155).
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut bytes = [0_u8; 65];
         hex::decode_to_slice(text.strip_prefix("0x").unwrap_or(text), &mut bytes).ok()?;
@@ -131,20 +140,20 @@ impl SignatureWithParity {
         Some(Self { r_and_s, is_odd })
     }
 
-    /// The texts of `r ‖ s` with each of the two parities.
+    /// Returns the hex encoding of `r ‖ s ‖ v` for each of the two parities.
     pub(crate) fn spellings(r_and_s: &[u8; 64]) -> Vec<String> {
         let encode =
             |is_odd| format!("0x{}", hex::encode(Self { r_and_s: *r_and_s, is_odd }.to_bytes()));
         vec![encode(false), encode(true)]
     }
 
-    /// Writes `r ‖ s ‖ v`, where `v` is 27 or 28.
+    /// Serializes the signature as `r ‖ s ‖ v`, where `v` is 27 or 28.
     pub(crate) fn to_bytes(self) -> Vec<u8> {
         let v: u8 = if self.is_odd { 28 } else { 27 };
         [self.r_and_s.as_slice(), &[v]].concat()
     }
 
-    /// Every signature has a second form with a high *s*, which EIP-2 forbids.
+    /// Returns whether the signature is in the malleable high-*s* form, which EIP-2 forbids.
     pub(super) fn has_high_s(&self) -> bool {
         Signature::from_compact(&self.r_and_s).is_ok_and(|signature| {
             let mut normalized = signature;

@@ -1,5 +1,8 @@
-//! Writes the call data of an approved call (Solidity's ABI specification, "Formal Specification of the Encoding").
-//! Nothing here reads call data: signers write it themselves, and compare the bytes.
+//! ABI-encodes approved contract calls (Solidity ABI specification, "Formal Specification of the
+//! Encoding").
+//!
+//! The call data is never decoded. The server encodes it from the *intent*, the approved
+//! description of the transfer, and each signer does the same independently and compares the bytes.
 
 use super::{address, keccak256, right_aligned};
 use crate::{TransactionError, family::bad};
@@ -13,8 +16,9 @@ mod tests;
 
 const WORD_BYTES: usize = 32;
 
-/// The functions of the token standards that pay or give allowances. Policies refuse their names. But a selector has
-/// only four bytes, so anybody can find a harmless name with the same one.
+/// The standard token functions that transfer funds or grant allowances. Policies reject them by
+/// name, but a selector has only four bytes, so an attacker can find an innocuous name that
+/// collides with one.
 const PAYING_FUNCTIONS: [&str; 10] = [
     "transfer(address,uint256)",
     "transferFrom(address,address,uint256)",
@@ -28,16 +32,22 @@ const PAYING_FUNCTIONS: [&str; 10] = [
     "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)",
 ];
 
-/// The parts of a transaction that say what it calls.
+/// The target, value and call data of an encoded contract call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WrittenCall {
     pub(super) contract: address::Account,
-    /// The native coins that are sent along.
+    /// The native amount sent with the call, in wei.
     pub wei: u128,
+    /// The call data. Empty for a call of `receive`.
     pub data: Vec<u8>,
 }
 
-/// Writes the call of an intent. `wallet` is the address that calls.
+/// Encodes the contract call that `intent` describes. `wallet` is the calling address.
+///
+/// # Errors
+///
+/// Fails if the intent is not a call, the destination or an argument is missing or invalid, or the
+/// function's selector collides with that of a token transfer or approval.
 pub fn write_call(
     intent: &Intent,
     wallet: &Address,
@@ -57,7 +67,8 @@ pub fn write_call(
     })
 }
 
-/// Returns the first four bytes of the call data. Refuses a function that is another name for one that pays.
+/// Returns the function's four-byte selector. Fails if it collides with one of [`PAYING_FUNCTIONS`]
+/// under a different signature.
 pub(super) fn selector(function: &Function) -> Result<[u8; 4], TransactionError> {
     let hash = |signature: &str| keccak256(signature).first_chunk().copied().unwrap_or_default();
     let signature = format!("{}{}", function.name(), types(function.arguments()));
@@ -66,11 +77,12 @@ pub(super) fn selector(function: &Function) -> Result<[u8; 4], TransactionError>
         .into_iter()
         .find(|paying| *paying != signature && hash(paying) == selector)
     {
-        Some(paying) => Err(bad(format!("contracts would take `{signature}` for `{paying}`"))),
+        Some(paying) => Err(bad(format!("selector collision: `{signature}` matches `{paying}`"))),
         None => Ok(selector),
     }
 }
 
+/// Formats the argument types as in a function signature, such as `(address,uint256)`.
 fn types(arguments: &[Argument]) -> String {
     let type_name = |argument: &Argument| match argument {
         Argument::Single(value_type, _) => value_type.to_string(),
@@ -89,13 +101,14 @@ fn zero_padded(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
+/// One ABI-encoded argument.
 struct Encoded {
     bytes: Vec<u8>,
-    /// A dynamic argument follows the others, and its own place has its offset.
+    /// Whether the bytes go in the enclosing tuple's tail, with their offset in the head.
     is_dynamic: bool,
 }
 
-/// Everything that fills in a function.
+/// Encodes a function's arguments, filling each slot from the intent, wallet or token list.
 struct CallWriter<'a> {
     call: &'a Call,
     intent: &'a Intent,
@@ -151,7 +164,7 @@ impl CallWriter<'_> {
             ValueSlot::Amount { .. } => Some(self.intent.amount.to_string()),
             ValueSlot::Chosen { name, .. } => self.call.values.get(name).cloned(),
         };
-        let text = text.ok_or_else(|| bad("the transfer lacks a value of its function"))?;
+        let text = text.ok_or_else(|| bad("the transfer lacks a value for a function argument"))?;
         let bytes = value_type.read(&text).map_err(bad)?;
         Ok(match value_type {
             ValueType::Address

@@ -1,6 +1,8 @@
-//! The bytes of a transaction (EIP-1559): the type byte, and an RLP list of nine fields. A signed
-//! one has three more. Each decoder encodes its result again and compares, so a transaction has
-//! only one encoding.
+//! RLP encoding of EIP-1559 transactions: the type byte, then a list of nine fields, or twelve if
+//! signed.
+//!
+//! Each decoder re-encodes its result and compares the bytes, so only the canonical encoding is
+//! accepted. [`super::UnsignedTx`] validates the field values.
 
 use super::{Chain, DecodeError, Gas, SignatureWithParity, address::Account, right_aligned};
 use alloy_rlp::{Decodable, EMPTY_LIST_CODE, Encodable, Header};
@@ -9,7 +11,8 @@ use std::fmt::Display;
 /// The transaction type of EIP-1559 (EIP-2718).
 const TYPE: u8 = 2;
 
-/// The fields in the order of their encoding. The ninth is the access list, which must be empty.
+/// The fields of an EIP-1559 transaction. The ninth field, the access list, must be empty and is
+/// not stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Eip1559Fields {
     pub(super) chain_id: u64,
@@ -22,12 +25,12 @@ pub(super) struct Eip1559Fields {
 }
 
 impl Eip1559Fields {
-    /// A transaction without coins and without data.
+    /// Creates a transaction with no value and no call data.
     pub(super) const fn empty(chain: Chain, to: Account, nonce: u64, gas: Gas) -> Self {
         Self { chain_id: chain.id, nonce, gas, to, value: 0, input: Vec::new() }
     }
 
-    /// Writes the form that is signed.
+    /// Encodes the unsigned transaction, whose hash is signed.
     pub(super) fn encode(&self) -> Vec<u8> {
         typed_list(&self.items())
     }
@@ -36,7 +39,7 @@ impl Eip1559Fields {
         let mut items = self.items();
         signature.is_odd.encode(&mut items);
         for number in signature.r_and_s.chunks(32) {
-            // RLP writes numbers without leading zeros.
+            // RLP integers have no leading zeros.
             let digits: Vec<u8> = number.iter().copied().skip_while(|byte| *byte == 0).collect();
             digits.as_slice().encode(&mut items);
         }
@@ -59,13 +62,14 @@ impl Eip1559Fields {
         let r: [u8; 32] = right_aligned(take_string(&mut items)?);
         let s: [u8; 32] = right_aligned(take_string(&mut items)?);
         let signature = SignatureWithParity { r_and_s: right_aligned(&[r, s].concat()), is_odd };
-        // This also refuses further fields, and numbers that were too long and have lost bytes above.
+        // This also rejects extra fields, and an oversized `r` or `s` that was truncated above.
         if fields.encode_signed(&signature) != bytes {
             return Err(DecodeError::NotCanonical);
         }
         Ok((fields, signature))
     }
 
+    /// Encodes the nine unsigned fields, without the list header.
     fn items(&self) -> Vec<u8> {
         let mut items: Vec<u8> = Vec::new();
         self.chain_id.encode(&mut items);
@@ -80,7 +84,7 @@ impl Eip1559Fields {
         items
     }
 
-    /// Reads nine fields, and advances `items` past them.
+    /// Decodes nine fields and advances `items` past them.
     fn take(items: &mut &[u8]) -> Result<Self, DecodeError> {
         let fields = Self {
             chain_id: u64::decode(items).map_err(malformed)?,
@@ -102,6 +106,7 @@ impl Eip1559Fields {
     }
 }
 
+/// Prefixes encoded fields with the type byte and the RLP list header.
 fn typed_list(items: &[u8]) -> Vec<u8> {
     let mut bytes = vec![TYPE];
     Header { list: true, payload_length: items.len() }.encode(&mut bytes);
@@ -109,6 +114,7 @@ fn typed_list(items: &[u8]) -> Vec<u8> {
     bytes
 }
 
+/// Strips the type byte and the RLP list header.
 fn items_of(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     let Some((&TYPE, mut list)) = bytes.split_first() else {
         return Err(malformed("it does not begin with type byte 2"));

@@ -1,6 +1,8 @@
-//! Signed messages, which show who controls an address. They are typed data (EIP-712), which wallets
-//! show field by field. Networks never take them for transactions, because they begin with the byte
-//! 0x19 (EIP-191).
+//! EVM message signing, which proves control of an address.
+//!
+//! Our wallets sign EIP-712 typed data, which wallet software displays field by field. Verification
+//! also accepts `personal_sign`. Neither can be mistaken for a transaction, because both begin with
+//! the byte 0x19 (EIP-191).
 
 use super::{
     Chain, Ethereum, SignatureWithParity, address, assemble::sender, keccak256, right_aligned,
@@ -11,7 +13,7 @@ use strongroom_domain::{Address, Network};
 
 const DOMAIN_NAME: &str = "Strongroom";
 
-/// A text as typed data. All fields are strings.
+/// A message represented as EIP-712 typed data, in which every field is a string.
 struct TypedText<'a> {
     chain: Chain,
     fields: Vec<(&'a str, &'a str)>,
@@ -32,7 +34,7 @@ impl MessageScheme for Ethereum {
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
         let Ok(typed) = TypedText::new(network, text) else { return false };
         let Some(signed) = SignatureWithParity::parse(signature) else { return false };
-        // Clients' wallets sign the text itself (`personal_sign`), so both forms are valid.
+        // Clients' wallets sign the plain text (`personal_sign`), so accept both forms.
         let prefixed = format!("\x19Ethereum Signed Message:\n{}{text}", text.len());
         let hashes = [typed.hash(), keccak256(prefixed)];
         hashes.iter().any(|hash| sender(hash, &signed).as_ref() == Some(address))
@@ -44,8 +46,8 @@ impl MessageScheme for Ethereum {
 }
 
 impl<'a> TypedText<'a> {
-    /// The last lines of the text that have the form `Name: value` become fields, and everything
-    /// before them the first field.
+    /// Splits `text` into fields. Each trailing `Name: value` line becomes a field, and everything
+    /// before them becomes the first field, `Text`.
     fn new(network: Network, text: &'a str) -> Result<Self, TransactionError> {
         let mut rest = text;
         let mut fields = Vec::new();
@@ -62,12 +64,13 @@ impl<'a> TypedText<'a> {
         Ok(Self { chain: Chain::for_network(network)?, fields })
     }
 
-    /// The hash that the key signs.
+    /// Returns the hash that the key signs.
     fn hash(&self) -> [u8; 32] {
         keccak256(self.encode())
     }
 
-    /// EIP-712, "Definition of `hashStruct`" and "Definition of `domainSeparator`".
+    /// Encodes the signing preimage (EIP-712, "Definition of `hashStruct`" and "Definition of
+    /// `domainSeparator`").
     fn encode(&self) -> Vec<u8> {
         let members = self.fields.iter().map(|(name, _)| format!("string {name}"));
         let message_type = format!("Statement({})", members.collect::<Vec<_>>().join(","));
@@ -83,7 +86,7 @@ impl<'a> TypedText<'a> {
         [[0x19_u8, 0x01].as_slice(), &domain, &message].concat()
     }
 
-    /// What `eth_signTypedData_v4` takes.
+    /// Returns the typed data as the JSON that `eth_signTypedData_v4` takes.
     fn json(&self) -> Value {
         let member = |name: &str, kind: &str| json!({ "name": name, "type": kind });
         let members: Vec<_> = self.fields.iter().map(|(name, _)| member(name, "string")).collect();

@@ -1,7 +1,8 @@
-//! Ethereum's family: payments of native coins and tokens, and calls, from one account (EIP-1559). Nothing here
-//! holds a private key or asks a node.
+//! The EVM chain family: native payments, token payments and contract calls, as EIP-1559
+//! transactions. This module handles no private keys and does no I/O.
 //!
-//! All transactions of a transfer have the same account nonce, so at most one can take effect.
+//! All attempts (candidate transactions) of a transfer use the same account nonce, so at most one
+//! can confirm. An *intent* is the approved description of a transfer, and an *item* is an NFT.
 
 mod address;
 mod assemble;
@@ -40,7 +41,7 @@ pub(crate) fn keccak256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
     Keccak256::digest(bytes).into()
 }
 
-/// Returns the last `N` bytes, after zeros if there are fewer.
+/// Returns the last `N` bytes of `bytes`, left-padded with zeros if there are fewer.
 pub(crate) fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let mut aligned = [0; N];
     for (target, byte) in aligned.iter_mut().rev().zip(bytes.iter().rev()) {
@@ -49,7 +50,7 @@ pub(crate) fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
     aligned
 }
 
-/// Networks that run the Ethereum Virtual Machine.
+/// The [`ChainFamily`] for networks that run the Ethereum Virtual Machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Ethereum;
 
@@ -80,7 +81,7 @@ impl ChainFamily for Ethereum {
         address_of(key.try_into().map_err(|_length| KeyError)?)
     }
 
-    /// All EVM networks have Ethereum's, because wallets use the same keys on each of them.
+    /// All EVM networks use Ethereum's coin type, because wallets use the same keys on all of them.
     fn coin_type(&self, _: Network) -> u32 {
         60
     }
@@ -133,22 +134,23 @@ impl ChainFamily for Ethereum {
     }
 }
 
-/// Returns what a transaction pays, or what the approved call may take. `None` for a cancellation.
+/// Returns the payment that a transaction makes or, for a contract call, the amount that the
+/// approved call may spend. Returns `None` for a cancellation.
 fn payment_of(
     context: &WalletContext<'_>,
     unsigned: &UnsignedTx,
 ) -> Result<Option<Payment>, TransactionError> {
     let network = context.active_wallet.network;
     let fields = &unsigned.payment;
-    // A cancellation sends no coins and no data, to the wallet itself.
+    // A cancellation is a self-send with no value and no data.
     if fields.value == 0
         && fields.input.is_empty()
         && context.path_of(&address::encode(fields.to).map_err(bad)?).is_some()
     {
         return Ok(None);
     }
-    // The bytes of a call are never read. They must be those that follow from the intent, so a plain payment of the
-    // same amount is refused too.
+    // Call data is never decoded: it must equal the encoding of the intent. This also rejects a
+    // plain payment of the same amount.
     if let Some(intent) = context.intent.filter(|intent| intent.call.is_some()) {
         let wallet = key_address(context.key, network, context.from).map_err(bad)?;
         let actual =
@@ -178,7 +180,8 @@ fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, Tr
     UnsignedTx::parse(Chain::for_network(sender.network)?, unsigned.as_slice()).map_err(bad)
 }
 
-/// Refuses to move an item that another address has. Its contract would do that if its owner had allowed it.
+/// Rejects a transfer of an NFT that another address owns, which the contract would execute if that
+/// owner had approved the wallet.
 fn check_owner(
     context: &WalletContext<'_>,
     owner: Option<&Address>,

@@ -1,5 +1,9 @@
-//! Plans the transactions of an account: its nonce, the gas limit and what is offered for gas. The log reserves
-//! the nonce, and refuses a plan if another transfer took it meanwhile.
+//! Transaction planning for EVM networks: the server's [`Planner`] implementation.
+//!
+//! Chooses the nonce, gas limit and gas prices of each *attempt*, or candidate transaction, of a
+//! transfer. The event log reserves the nonce, and rejects the plan if another transfer took it in
+//! the meantime. The *max fee* is the approved limit on the total fee, not EIP-1559's
+//! `max_fee_per_gas`.
 
 use super::{
     Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx, WrittenCall, build,
@@ -18,40 +22,39 @@ use strongroom_domain::{
     wallet::Tier,
 };
 
-/// What a payment costs now, in wei and gas.
+/// Current gas prices and costs, as reported by a node. Prices are in wei.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EthereumTxParams {
-    /// The base fee per gas of the next block. It is burnt, and can rise by an eighth with each
-    /// block.
+    /// The next block's base fee per gas. It is burned, and can rise by an eighth per block.
     pub next_base_fee: u128,
-    /// The priority fee per gas with which a block's builder soon includes a transaction.
+    /// The priority fee per gas needed for prompt inclusion.
     pub priority_fee: u128,
-    /// The gas of a payment to an account without code: 21 000, or more if gas also pays for
-    /// publishing the transaction on another chain, as on Arbitrum.
+    /// The gas used by a payment to an account without code: 21,000, or more where gas also covers
+    /// L1 data costs, as on Arbitrum.
     pub gas: u64,
-    /// Charged besides gas, as on Optimism. No field of a transaction limits it.
+    /// Costs charged in addition to gas, as on Optimism. No transaction field caps them.
     pub other_costs: u128,
 }
 
 impl EthereumTxParams {
-    /// A `max_fee_per_gas` that is enough for about five full blocks in a row: twice the base fee,
-    /// plus the priority fee. The sender gets back what isn't needed. `None` on overflow.
+    /// Returns twice the base fee plus the priority fee, which survives about five consecutive full
+    /// blocks. The sender pays only what is needed. `None` on overflow.
     pub fn max_fee_per_gas(&self) -> Option<u128> {
         self.next_base_fee.checked_mul(2)?.checked_add(self.priority_fee)
     }
 
-    /// The part of a max fee that is reserved for `other_costs`: twice as much, because they can
-    /// rise before the transaction is in a block.
+    /// Returns the part of the max fee to reserve for `other_costs`: twice their current value,
+    /// because they can rise before the transaction is included.
     pub(super) const fn other_costs_reserve(&self) -> u128 {
         self.other_costs.saturating_mul(2)
     }
 }
 
 impl Planner for Ethereum {
-    /// Plans the first attempt. The transaction may use the gas of `estimate`, and at least that of a payment to an account
-    /// without code. Checks the balances first, because a node would say of a payment that the wallet can't afford only
-    /// that it fails.
+    /// Plans the first attempt. The gas limit is based on `estimate`, and is at least that of a
+    /// plain payment. Balances are checked first, because a node reports an unaffordable payment
+    /// only as a generic failure.
     fn plan(
         &self,
         payer: &Payer,
@@ -66,8 +69,8 @@ impl Planner for Ethereum {
         let limit = gas_limit(estimate.gas()?.max(tx_params.gas));
         let max_fee_per_gas = match payer.tier {
             Tier::Hot | Tier::Warm => tx_params.max_fee_per_gas(),
-            // Weeks can pass until it is signed, so it offers all that the max fee allows. The chain takes
-            // only what a block costs then.
+            // Signing can take weeks, so offer everything that the max fee allows. The chain
+            // charges only the price at the time of inclusion.
             Tier::Cold => None,
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
@@ -98,7 +101,7 @@ impl Planner for Ethereum {
         let tx_params: EthereumTxParams = tx_params.read()?;
         let chain =
             Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
-        // Nodes replace a transaction only by one that offers more.
+        // Nodes accept a replacement only if it pays more than every earlier attempt.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
@@ -122,7 +125,7 @@ impl Planner for Ethereum {
             return planned(&cancellation.map_err(PlanError::not_yet)?, tx_params);
         }
         let earlier = parse(chain, stuck.payment()?)?;
-        // Publishing the transaction may take more gas than it did.
+        // L1 data costs may have risen since the earlier attempt.
         let added_gas = plain_gas_limit.saturating_sub(MIN_GAS);
         let gas = bump(earlier.gas().limit.saturating_add(added_gas))?;
         let payment = UnpricedPayment {
@@ -176,7 +179,8 @@ impl Planner for Ethereum {
     }
 }
 
-/// Returns what is wanted, or what the max fee allows if that pays the next block's base fee.
+/// Caps the `wanted` prices at what `max_fee` allows. Fails if the result is below the next block's
+/// base fee.
 fn gas_within_max_fee(
     max_fee: Amount,
     tx_params: EthereumTxParams,
@@ -192,13 +196,13 @@ fn gas_within_max_fee(
     Ok(gas)
 }
 
-/// Adds a quarter to what a payment uses now, because a contract's state, or the price of publishing the transaction,
-/// may change before it arrives. Gas that isn't used isn't paid.
+/// Adds a 25% margin to a gas estimate above [`MIN_GAS`], because contract state or L1 data costs
+/// may change before inclusion. Unused gas is not charged.
 fn gas_limit(used: u64) -> u64 {
     if used <= MIN_GAS { MIN_GAS } else { used.saturating_add(used.div_ceil(4)) }
 }
 
-/// Returns what is left of a max fee for gas.
+/// Returns the part of `max_fee` that is available for gas, after the reserve for other costs.
 fn max_fee_for_gas(max_fee: Amount, tx_params: EthereumTxParams) -> Result<Amount, PlanError> {
     let reserve = Amount::new(tx_params.other_costs_reserve());
     max_fee.checked_sub(reserve).ok_or_else(|| {
@@ -208,7 +212,7 @@ fn max_fee_for_gas(max_fee: Amount, tx_params: EthereumTxParams) -> Result<Amoun
     })
 }
 
-/// An approved payment, before its gas is chosen.
+/// An approved payment or call whose gas has not been chosen yet.
 struct UnpricedPayment<'a> {
     chain: Chain,
     sender: Sender<'a>,
@@ -218,7 +222,8 @@ struct UnpricedPayment<'a> {
 }
 
 impl UnpricedPayment<'_> {
-    /// Builds the transaction. If the amount includes the fee, it also includes what is charged besides gas.
+    /// Builds the transaction. If the fee is subtracted from the amount, so is the reserve for
+    /// non-gas costs.
     fn build(&self, gas: Gas, tx_params: EthereumTxParams) -> Result<UnsignedTx, PlanError> {
         let Self { chain, sender, intent, tokens, nonce } = *self;
         let from =
@@ -242,6 +247,7 @@ impl UnpricedPayment<'_> {
     }
 }
 
+/// Serializes the transaction, with a fee that includes the reserve for non-gas costs.
 fn planned(unsigned: &UnsignedTx, tx_params: EthereumTxParams) -> Result<PlannedTx, PlanError> {
     let fee = unsigned.fee().map_err(PlanError::impossible)?;
     let fee = fee.checked_add(Amount::new(tx_params.other_costs_reserve()));
@@ -253,13 +259,13 @@ fn parse(chain: Chain, attempt: &AttemptAuthorized) -> Result<UnsignedTx, PlanEr
     UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
 }
 
-/// The fee of a payment to an account without code. `None` on overflow.
+/// Returns the maximum fee of a payment to an account without code. `None` on overflow.
 fn payment_fee(tx_params: EthereumTxParams) -> Option<Amount> {
     let gas = u128::from(gas_limit(tx_params.gas)).checked_mul(tx_params.max_fee_per_gas()?)?;
     gas.checked_add(tx_params.other_costs_reserve()).map(Amount::new)
 }
 
-/// More gas than a payment of nearly every token takes: one of USDT takes 65 000.
+/// A gas allowance that covers a transfer of nearly any token. USDT uses 65,000.
 const TRANSFER_GAS: u64 = 100_000;
 
 #[cfg(test)]

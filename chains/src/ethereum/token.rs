@@ -1,5 +1,7 @@
-//! Tokens of EVM networks: ERC-20, BEP-20, which has the same functions, and items of ERC-721 and ERC-1155 collections.
-//! The three functions below, which pay somebody, are all that payments call. Other functions are in `call.rs`.
+//! Token transfers on EVM networks: ERC-20, the identical BEP-20, ERC-721 and ERC-1155.
+//!
+//! A token payment calls one of three functions, which this module encodes and decodes. Other
+//! contract calls are in `call.rs`. An *item* is one token ID within an NFT collection.
 
 use super::{
     BuildError, Chain, Eip1559Fields, Gas, UnsignedTx,
@@ -9,39 +11,40 @@ use super::{
 use crate::{AddressError, Payment};
 use strongroom_domain::{Address, Amount, Asset, Intent, Network, NftId, Token, TokenId, Tokens};
 
-/// Calls `transfer(address,uint256)` of ERC-20. A call begins with the first four bytes of this text's Keccak-256.
+/// The selector of ERC-20's `transfer(address,uint256)`: the first four bytes of its Keccak-256.
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
-/// Calls `safeTransferFrom(address,address,uint256)` of ERC-721.
+/// The selector of ERC-721's `safeTransferFrom(address,address,uint256)`.
 const TRANSFER_ITEM: [u8; 4] = [0x42, 0x84, 0x2e, 0x0e];
-/// Calls `safeTransferFrom(address,address,uint256,uint256,bytes)` of ERC-1155.
+/// The selector of ERC-1155's `safeTransferFrom(address,address,uint256,uint256,bytes)`.
 const TRANSFER_UNITS: [u8; 4] = [0xf2, 0x42, 0x43, 0x2a];
 
-/// The kind of token that a contract moves, by its standard.
+/// The standard of a transferred token and, for NFTs, the item.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MovedToken {
-    /// An amount of the contract's only token.
+    /// A fungible token.
     Erc20,
-    /// An item, of which there is one.
+    /// A unique item.
     Erc721(NftId),
-    /// An amount of an item.
+    /// An item that can exist in several copies.
     Erc1155(NftId),
 }
 
-/// A call that moves tokens.
+/// A decoded token transfer call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transfer {
+    /// The token standard and item.
     pub moved: MovedToken,
-    /// The owner. `None` for ERC-20, because a call of its `transfer` always pays from the caller.
+    /// The owner. `None` for ERC-20, whose `transfer` always debits the caller.
     pub from: Option<Address>,
-    /// The payee.
+    /// The recipient.
     pub to: Address,
-    /// In base units. Always 1 for ERC-721.
+    /// The amount in base units. Always 1 for ERC-721.
     pub amount: Amount,
 }
 
 impl MovedToken {
-    /// `None` if wallets can't hold such tokens, or if the standard has items and none is named, or the other way
-    /// round.
+    /// Classifies a token. Returns `None` if the standard is unsupported, or if `item` is missing
+    /// for a collection or present for a fungible token.
     pub fn from_id(id: &TokenId, item: Option<NftId>) -> Option<Self> {
         match (id.standard(), item) {
             ("erc20" | "bep20", None) => Some(Self::Erc20),
@@ -59,7 +62,8 @@ impl MovedToken {
     }
 }
 
-/// The call by which `from` makes this payment: the address of the token's contract, and the call data.
+/// Encodes the call by which `from` makes `payment`. Returns the token's contract address and the
+/// call data.
 pub fn transfer(
     from: &Address,
     token: &Token,
@@ -74,7 +78,7 @@ pub fn transfer(
     Ok((id.contract().clone(), encode(moved, from, to, payment.amount)))
 }
 
-/// Reads the call data of a function that pays somebody. `None` for every other call.
+/// Decodes the call data of a supported token transfer. Returns `None` for any other call.
 pub fn read_transfer(data: &[u8]) -> Option<Transfer> {
     let (moved, from, to, amount) = decode(data)?;
     let from = match moved {
@@ -84,8 +88,8 @@ pub fn read_transfer(data: &[u8]) -> Option<Transfer> {
     Some(Transfer { moved, from, to: address::encode(to).ok()?, amount })
 }
 
-/// Writes the call data. Each argument has 32 bytes (Solidity's ABI specification, "Formal Specification of the
-/// Encoding"). Calls of ERC-20 leave out `from`, and those of ERC-721 leave out `amount`.
+/// Encodes the call data, with 32 bytes per argument (Solidity ABI specification, "Formal
+/// Specification of the Encoding"). ERC-20 ignores `from`, and ERC-721 ignores `amount`.
 pub(crate) fn encode(moved: MovedToken, from: Account, to: Account, amount: Amount) -> Vec<u8> {
     let from: [u8; 32] = right_aligned(&from);
     let to: [u8; 32] = right_aligned(&to);
@@ -94,7 +98,7 @@ pub(crate) fn encode(moved: MovedToken, from: Account, to: Account, amount: Amou
     let (function, arguments) = match moved {
         MovedToken::Erc20 => (TRANSFER, vec![to, amount]),
         MovedToken::Erc721(item) => (TRANSFER_ITEM, vec![from, to, item.0]),
-        // The last argument is an empty byte string: its position after five arguments, and its length.
+        // The last argument is an empty `bytes`: its offset after five words, then its length.
         MovedToken::Erc1155(item) => {
             (TRANSFER_UNITS, vec![from, to, item.0, amount, number(5 * 32), number(0)])
         }
@@ -102,11 +106,12 @@ pub(crate) fn encode(moved: MovedToken, from: Account, to: Account, amount: Amou
     [function.as_slice(), &arguments.concat()].concat()
 }
 
-/// Accepts only what [`encode`] writes. No token has 2^128 base units.
+/// Decodes call data into the token, owner, recipient and amount. Accepts only what [`encode`]
+/// produces, so amounts must be below 2^128. The owner is all zeros for ERC-20.
 pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amount)> {
     let (function, arguments) = data.split_first_chunk::<4>()?;
     let (arguments, _) = arguments.as_chunks::<32>();
-    // Both drop the first bytes of a word. The comparison at the end refuses it unless they are zeros.
+    // Both closures truncate the word. The final comparison rejects non-zero high bytes.
     let account = |word: &[u8; 32]| right_aligned::<20>(word);
     let amount = |word: &[u8; 32]| Amount::new(u128::from_be_bytes(right_aligned(word)));
     let (moved, from, to, amount) = match (*function, arguments) {
@@ -122,7 +127,8 @@ pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amoun
     (encode(moved, from, to, amount) == data).then_some((moved, from, to, amount))
 }
 
-/// Checks that wallets can pay such a token, and spells its contract as the log does.
+/// Verifies that the token's standard is supported, and returns its ID with the contract address in
+/// EIP-55 form.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     // Any item will do, because only the standard is checked.
     let item = id.is_collection().then_some(NftId([0; 32]));
@@ -141,7 +147,8 @@ fn wrong_standard(network: Network, id: &TokenId) -> AddressError {
     )
 }
 
-/// The asset that a contract moves, if the policy admits it.
+/// Looks up the asset for a token contract and item. Returns `None` if the policy doesn't list the
+/// token.
 pub fn asset_of(
     tokens: &Tokens,
     network: Network,
@@ -151,7 +158,7 @@ pub fn asset_of(
     let item = moved.item();
     let is_moved_token = |token: &Token| {
         let token_contract = token.id.contract().as_str();
-        // Upper and lower case are only a checksum (EIP-55).
+        // Letter case is only a checksum (EIP-55).
         token_contract.eq_ignore_ascii_case(contract.as_str())
             && MovedToken::from_id(&token.id, item) == Some(moved)
     };
@@ -159,15 +166,23 @@ pub fn asset_of(
     Some(item.map_or(asset, |item| asset.with_item(item)))
 }
 
-/// An approved payment of a token.
+/// An approved token payment: the input to [`build_transfer`].
 #[derive(Clone, Copy, Debug)]
 pub struct TokenPayment<'a> {
+    /// The paying address.
     pub from: &'a Address,
+    /// The approved asset, amount, destination and max fee.
     pub intent: &'a Intent,
+    /// The policy's entry for the intent's asset.
     pub token: &'a Token,
 }
 
-/// The unsigned transaction that pays a token, as number `account_nonce` of its account.
+/// Builds the unsigned transaction for a token payment.
+///
+/// # Errors
+///
+/// Fails if the token, an address or `gas` is invalid, the intent is for another network, or the
+/// fee could exceed the intent's max fee.
 pub fn build_transfer(
     chain: Chain,
     token_payment: &TokenPayment<'_>,

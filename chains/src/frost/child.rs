@@ -1,9 +1,10 @@
-//! Derives the child keys of a group key, one for each address.
+//! BIP 32 derivation of per-address child keys from a group key, the public key of a secp256k1 MPC
+//! key.
 //!
-//! The group's compressed point is read as a BIP 32 extended public key whose chain code is
-//! `SHA-256("strongroom/frost-chain-code/v1" ‖ point)`. An address has the non-hardened child
-//! `change/index`, which Taproot tweaks as BIP 86 says. Adding the child's offset to each Shamir
-//! share of the key gives shares of the child's key, so participants derive them without a message.
+//! The group key is treated as an extended public key with the chain code
+//! `SHA-256("strongroom/frost-chain-code/v1" ‖ point)`. Each address uses the non-hardened child
+//! `change/index`, tweaked for Taproot per BIP 86. Adding the child's offset to each Shamir share
+//! yields shares of the child key, so participants derive them without interaction.
 
 use bitcoin::{
     NetworkKind, XOnlyPublicKey,
@@ -17,12 +18,14 @@ use strongroom_domain::{Address, AddressPath, Network};
 use super::{FrostError, SECP};
 use crate::{KeyError, address_of, cache::Cache, hd::extended_key_kind};
 
-/// Separates this chain code from every other use of SHA-256 over a point.
+/// The domain separator for the synthetic chain code.
 const CHAIN_CODE_DOMAIN: &[u8] = b"strongroom/frost-chain-code/v1";
 
+/// Derived children, by group key and path.
 static CHILDREN: Cache<([u8; 33], KeyPath), ChildKey> = Cache::new();
 
-/// The keys after the first step of a path, with their offsets. All deposit addresses of a key share one.
+/// Branch-level keys and their offsets, by group key and branch. All deposit addresses of a key
+/// share one entry.
 static BRANCHES: Cache<([u8; 33], u32), (Xpub, SecretKey)> = Cache::new();
 
 /// The path of an address below a group key: non-hardened BIP 32 `change/index`.
@@ -30,7 +33,7 @@ static BRANCHES: Cache<([u8; 33], u32), (Xpub, SecretKey)> = Cache::new();
 pub struct KeyPath {
     /// 0 for deposit addresses, 1 for change (BIP 44).
     pub change: u32,
-    /// Counts from 0.
+    /// The address index within the branch, starting at 0.
     pub index: u32,
 }
 
@@ -40,11 +43,11 @@ impl From<AddressPath> for KeyPath {
     }
 }
 
-/// The public key of a group: a compressed point with an even or odd Y coordinate.
+/// The public key of a secp256k1 MPC key. Its Y coordinate may be even or odd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupKey(PublicKey);
 
-/// A child of a group key.
+/// A child of a group key: its public point, and its offset from the group key.
 #[derive(Clone, Copy)]
 pub struct ChildKey {
     point: PublicKey,
@@ -52,16 +55,18 @@ pub struct ChildKey {
 }
 
 impl GroupKey {
+    /// Parses a 33-byte compressed point (SEC 1), or fails with [`FrostError::GroupKey`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, FrostError> {
         let bytes: &[u8; 33] = bytes.try_into().map_err(|_length| FrostError::GroupKey)?;
         PublicKey::from_slice(bytes).map(Self).map_err(|_point| FrostError::GroupKey)
     }
 
+    /// Returns the compressed point (SEC 1).
     pub fn to_bytes(self) -> [u8; 33] {
         self.0.serialize()
     }
 
-    /// The chain code for deriving children. A FROST key has none of its own.
+    /// Returns the synthetic chain code for deriving children. A FROST key has none of its own.
     pub fn chain_code(self) -> [u8; 32] {
         Sha256::new()
             .chain_update(CHAIN_CODE_DOMAIN)
@@ -70,7 +75,7 @@ impl GroupKey {
             .into()
     }
 
-    /// The child at `path` (BIP 32, CKDpub, twice). Cached.
+    /// Derives the child at `path` with two BIP 32 CKDpub steps. Results are cached.
     pub fn child(self, path: KeyPath) -> Result<ChildKey, FrostError> {
         CHILDREN.get((self.to_bytes(), path), || self.derive(path))
     }
@@ -86,8 +91,8 @@ impl GroupKey {
         }
     }
 
-    /// The extended public key (BIP 32, base58check). With it any wallet can derive and watch all
-    /// addresses of the key, but not spend from them.
+    /// Returns the base58check extended public key (BIP 32), from which any wallet can derive and
+    /// watch the key's addresses, but not spend from them.
     pub fn extended(self, network: Network) -> String {
         self.root(extended_key_kind(network)).to_string()
     }
@@ -110,36 +115,37 @@ impl GroupKey {
     }
 }
 
-/// A child of `parent` (BIP 32, CKDpub), and the scalar that was added.
+/// Derives a child of `parent` (BIP 32, CKDpub), and returns it with the scalar that was added.
 fn derive_child(parent: &Xpub, number: ChildNumber) -> Result<(Xpub, SecretKey), bip32::Error> {
     let (offset, _chain_code) = parent.ckd_pub_tweak(number)?;
     Ok((parent.ckd_pub(&SECP, number)?, offset))
 }
 
 impl ChildKey {
-    /// The compressed point before the taproot tweak.
+    /// Returns the compressed point, before the Taproot tweak.
     pub fn to_bytes(&self) -> [u8; 33] {
         self.point.serialize()
     }
 
-    /// The scalar that turns the key and its shares into those of the child, by addition.
-    /// Big-endian. Not a secret: anybody who has the group key can compute it.
+    /// Returns the big-endian scalar to add to the group key, or to each share, to obtain the
+    /// child. It is not secret, since it can be computed from the group key.
     pub fn offset(&self) -> [u8; 32] {
         self.offset.secret_bytes()
     }
 
-    /// The taproot internal key (BIP 341).
+    /// Returns the Taproot internal key (BIP 341).
     pub(crate) fn internal_key(&self) -> XOnlyPublicKey {
         let (internal_key, _parity) = self.point.x_only_public_key();
         internal_key
     }
 
-    /// The taproot output key without scripts (BIP 86).
+    /// Returns the Taproot output key for an empty script tree (BIP 86).
     pub fn output_key(&self) -> XOnlyPublicKey {
         let (output_key, _parity) = self.internal_key().tap_tweak(&*SECP, None);
         output_key.to_x_only_public_key()
     }
 
+    /// Returns this child key's address on `network`.
     pub fn address(&self, network: Network) -> Result<Address, KeyError> {
         address_of(network, &self.to_bytes())
     }

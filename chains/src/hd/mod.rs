@@ -1,5 +1,8 @@
-//! Coin types (SLIP-44), the public key at an address's path, and this path as humans read it. Private
-//! keys are derived in `strongroom_secrets::hd`.
+//! The public side of hierarchical deterministic (HD) derivation: SLIP-44 coin types, the public
+//! key at an address path, and human-readable paths.
+//!
+//! How addresses relate to a wallet's key depends on the key's [`Protocol`]. Private keys are
+//! derived in `strongroom_secrets::hd`.
 
 use crate::{
     bitcoin::Chain,
@@ -12,36 +15,40 @@ use strongroom_domain::{AddressPath, KeyId, Network, key::Protocol};
 #[cfg(test)]
 mod tests;
 
-/// A network's coin type (SLIP-44).
+/// Returns a network's SLIP-44 coin type.
 pub fn coin_type(network: Network) -> u32 {
-    // Without a family it has no addresses either. 1 stands for testnets.
+    // An unsupported network has no addresses either, so fall back to the testnet coin type.
     family(network).map_or(1, |family| family.coin_type(network))
 }
 
-/// The form of a network's extended keys. Litecoin's wallets use Bitcoin's.
+/// Returns the extended key format (`xpub` or `tpub`) for a network. Litecoin wallets use
+/// Bitcoin's.
 pub(crate) fn extended_key_kind(network: Network) -> NetworkKind {
     Chain::for_network(network).map_or(NetworkKind::Main, |chain| chain.key_kind)
 }
 
-/// The relation between a key and its wallet's addresses.
+/// How a wallet's addresses derive from its key.
 enum Derivation {
-    /// Every address belongs to a child of the key.
+    /// Every address uses a child key.
     Tree,
-    /// The first address belongs to the key itself, the others to its children.
+    /// The omnibus address uses the key itself, and the others use child keys.
     WithChildren,
-    /// The key has no children. Only Cardano and Bitcoin Cash have more than one address for it.
+    /// The key has no children. Only Cardano and Bitcoin Cash can give it more than one address.
     Alone,
-    /// Each cosigner derives a child of its own key, which the descriptor names.
+    /// Each cosigner derives a child of its own key, as the descriptor specifies.
     Cosigners,
-    /// The key has no address on our networks.
+    /// The key has no address on any supported network.
     None,
 }
 
+/// Why a wallet's key has no public key at an address path.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoKey {
-    /// Keys of this protocol have no single key at a path, or none at this one.
+    /// The protocol defines no single public key at this path.
     #[error("a {} key has no key of its own at {path}", protocol.name())]
     Protocol { protocol: Protocol, path: AddressPath },
+    /// The key is invalid, or BIP 32 derivation failed.
     #[error(transparent)]
     Derivation(#[from] FrostError),
 }
@@ -58,12 +65,8 @@ const fn derivation(protocol: Protocol) -> Derivation {
     }
 }
 
-/// The compressed public key of the address at `path`, for keys on secp256k1.
-pub(crate) fn point_at(
-    protocol: Protocol,
-    key: &[u8],
-    path: AddressPath,
-) -> Result<[u8; 33], NoKey> {
+/// Derives the compressed secp256k1 public key of the address at `path`.
+pub(crate) fn point_at(protocol: Protocol, key: &[u8], path: AddressPath) -> Result<[u8; 33], NoKey> {
     let no_key = NoKey::Protocol { protocol, path };
     match derivation(protocol) {
         Derivation::WithChildren | Derivation::Alone if path == AddressPath::OMNIBUS => {
@@ -76,14 +79,14 @@ pub(crate) fn point_at(
     }
 }
 
-/// An address's path with the id of the key, such as `m/0/7 of key <id>`.
+/// Describes an address's derivation path for display, such as `m/0/7 of key <id>`.
 pub fn describe_path(
     key: KeyId,
     protocol: Protocol,
     network: Network,
     path: AddressPath,
 ) -> String {
-    // In Bitcoin's family even the first address has a path.
+    // In the Bitcoin family, even the first address has a derivation path.
     let is_keys_own = path == AddressPath::OMNIBUS && Chain::for_network(network).is_err();
     match derivation(protocol) {
         Derivation::Cosigners => format!("{path} below every cosigner of key {key}"),

@@ -1,91 +1,109 @@
-//! The messages between the server and the gate, as JSON over HTTP.
+//! The JSON-over-HTTP protocol between the server and the Lightning *gate*, the service that fronts
+//! the institution's lnd node and executes signed [instructions](super::GateInstruction). The wire
+//! format calls instructions *orders*.
 //!
-//! The gate numbers everything that changes what its node has: payments that arrived, and orders that are done. To
-//! the server these events are blocks with one entry each. Their hash is the preimage of the payment, by which
-//! anybody can verify that it was made, or the Bitcoin transaction.
+//! The gate numbers every event that changes the node's balance: incoming payments and completed
+//! instructions. The server treats each event as a block with a single entry. Its hash is the
+//! payment preimage, which proves that the payment was made, or the ID of the Bitcoin transaction.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Address, Amount, BlockHash, Timestamp, deposit::BlockRef};
 
-/// Returned by `GET /status`. Amounts are in satoshis.
+/// The response to `GET /status`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GateStatus {
-    /// The chain under the node's channels, as in the CAIP-2 id of its network.
+    /// The blockchain underlying the node's channels, as named in the network's CAIP-2 ID.
     pub chain: String,
-    /// The own address of the wallet whose orders the gate carries out.
+    /// The omnibus address of the wallet whose instructions the gate executes.
     pub wallet: Address,
     /// The node's public key.
     pub node: Address,
-    /// The Bitcoin address by which the node gets more funds.
+    /// The Bitcoin address for funding the node.
     pub funding: Address,
     /// The gate's clock.
     pub now: Timestamp,
-    /// The newest event.
+    /// The latest event.
     pub last: BlockRef,
-    /// The amount that the node's channels can pay now.
+    /// The channels' current outbound capacity.
     pub can_send: Amount,
+    /// The channels' current inbound capacity.
     pub can_receive: Amount,
 }
 
-/// Returned by `GET /events/{number}`. Their numbers begin at 1.
+/// The response to `GET /events/{number}`. Events are numbered from 1.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GateEvent {
+    /// The event's number and hash.
     pub at: BlockRef,
-    /// The hash of the event before.
+    /// The previous event's hash.
     pub previous: BlockHash,
-    /// `None` if an order is done.
+    /// The incoming payment, or `None` if the event is a completed instruction.
     pub arrival: Option<GateDeposit>,
 }
 
-/// Event 0, before which nothing has happened.
+/// Returns event 0, which precedes all real events like a genesis block.
 pub fn beginning() -> BlockRef {
     BlockRef { height: 0, hash: "0".repeat(64).into() }
 }
 
+/// A payment that the node received, over Lightning or on chain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GateDeposit {
-    /// The wallet's address for which the invoice was made, or the own one for a transaction that paid the node.
+    /// The wallet address that the invoice was created for, or the omnibus address for an on-chain
+    /// payment to the node.
     pub to: Address,
+    /// The amount received, in satoshis.
     pub amount: Amount,
-    /// The payment hash, or the output `txid:vout`.
+    /// The payment hash, or the outpoint as `txid:vout`.
     pub place: String,
 }
 
-/// Returned by `POST /orders`, whose body is the signed order, and by `GET /orders/{id}`.
+/// The state of an instruction: the response to `POST /orders`, whose body is the signed
+/// instruction, and to `GET /orders/{id}`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum InstructionProgress {
-    /// The gate never had this order.
+    /// The gate has never received this instruction.
     Unknown,
-    /// It can still take effect.
+    /// The instruction can still take effect.
     Pending {
-        /// The reason for waiting, with the latest time at which it ends.
+        /// What the instruction is waiting for, including the latest time at which the wait ends.
         waits_for: String,
-        /// The step that an officer must take, because lnd won't end the order by itself.
+        /// The manual step required, if lnd won't resolve the instruction by itself.
         action: Option<String>,
     },
+    /// The instruction has taken effect.
     Done {
+        /// The event that records its completion.
         at: BlockRef,
-        /// The fee for routing, or for the Bitcoin transaction.
+        /// The routing fee or on-chain fee, in satoshis.
         cost: Amount,
     },
-    /// The order has had no effect so far. If it is submitted again before it expires, the gate tries again.
-    Failed { reason: InstructionFailure, message: String },
+    /// The instruction has had no effect so far. The gate retries it if it is resubmitted before it
+    /// expires.
+    Failed {
+    /// The category of the failure.
+    reason: InstructionFailure,
+    /// A human-readable explanation.
+    message: String,
+    },
 }
 
+/// Why the gate couldn't execute an instruction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum InstructionFailure {
-    /// The time in the order is over, so it never takes effect.
+    /// The instruction's deadline has passed, so it will never take effect.
     Expired,
-    /// The node's channels can't pay so much now.
+    /// The node's channels currently lack the outbound capacity.
     Capacity,
-    /// No route to the payee within the highest fee, or an error that may pass.
+    /// There is no route to the recipient within the max fee, or a possibly transient error
+    /// occurred.
     NoRoute,
-    /// The order or what it names is invalid.
+    /// The instruction, or something that it refers to, is invalid.
     Invalid,
 }
 
@@ -93,29 +111,32 @@ pub enum InstructionFailure {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InvoiceRequest {
-    /// The client's address at the wallet.
+    /// The client's deposit address in the wallet.
     pub to: Address,
+    /// The amount to request, in satoshis.
     pub amount: Amount,
 }
 
-/// Returned by `POST /invoices`.
+/// The response to `POST /invoices`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreatedInvoice {
+    /// The encoded invoice (BOLT 11).
     pub invoice: String,
+    /// When the invoice expires.
     pub expires_at: Timestamp,
 }
 
-/// Returned by `GET /funds`. Amounts are in satoshis.
+/// The node's balances: the response to `GET /funds`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GateFunds {
-    /// The last event that is included.
+    /// The latest event that these balances reflect.
     pub at: BlockRef,
-    /// Everything that the node has, without what rounding has left over.
+    /// The node's total balance, excluding rounding remainders.
     pub total: Amount,
     /// The part of `total` that is in channels.
     pub in_channels: Amount,
-    /// The part that comes back from channels that were closed.
+    /// The part that is still returning from closed channels.
     pub in_limbo: Amount,
 }

@@ -1,4 +1,8 @@
-//! Invoices (BOLT 11), which payees sign to ask for a payment.
+//! Parsing and validation of BOLT 11 invoices, the signed payment requests that Lightning
+//! recipients issue.
+//!
+//! An invoice is parsed when a withdrawal is requested, and again by each signer. It must specify
+//! an amount and be for the wallet's network.
 
 use crate::{AddressError, TransactionError, family::bad};
 use lightning_invoice::{
@@ -9,14 +13,15 @@ use strongroom_domain::{Address, Amount, Network, PaymentRequest, Timestamp};
 /// The contents of a valid invoice.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Invoice {
-    /// The node that is paid, by its public key.
+    /// The recipient node's public key.
     pub(super) payee: Address,
-    /// In satoshis, rounded up.
+    /// The amount in satoshis, rounded up.
     pub(super) amount: Amount,
+    /// The invoice string, payment hash and expiry.
     pub(super) request: PaymentRequest,
 }
 
-/// The first letters of all invoices of a network.
+/// Returns the prefix of the network's invoices.
 fn prefix(network: Network) -> &'static str {
     if network == Network::LIGHTNING { "lnbc" } else { "lnbcrt" }
 }
@@ -25,20 +30,21 @@ fn currency(network: Network) -> Currency {
     if network == Network::LIGHTNING { Currency::Bitcoin } else { Currency::Regtest }
 }
 
-/// The invoice itself, in lower case and without the scheme that QR codes and links begin with. `None` if the text
-/// isn't an invoice.
+/// Lowercases `text` and strips the `lightning:` scheme used in QR codes and links. Returns `None`
+/// if it doesn't look like an invoice.
 fn strip_scheme(text: &str) -> Option<String> {
     let text = text.trim().to_lowercase();
     let text = text.strip_prefix("lightning:").unwrap_or(&text);
     text.starts_with("ln").then(|| text.to_owned())
 }
 
-/// Reads an invoice from a message, link or QR code. `None` if the text isn't an invoice.
+/// Parses an invoice from a message, link or QR code. Returns `None` if `text` doesn't look like
+/// one.
 pub(super) fn read(network: Network, text: &str) -> Option<Result<Invoice, AddressError>> {
     strip_scheme(text).map(|text| parse(network, text))
 }
 
-/// Reads an invoice, and verifies the payee's signature.
+/// Parses an invoice and verifies the recipient's signature.
 pub(super) fn parse(network: Network, text: String) -> Result<Invoice, AddressError> {
     let refuse = |reason: &str| AddressError::Invoice { reason: reason.to_owned() };
     let invoice: Bolt11Invoice = text.parse().map_err(|error| match error {
@@ -76,7 +82,7 @@ pub(super) fn parse(network: Network, text: String) -> Result<Invoice, AddressEr
     })
 }
 
-/// The payment hash of an invoice that was checked before.
+/// Returns the payment hash of an invoice that has already been validated.
 pub(super) fn payment_hash(text: &str) -> Result<String, TransactionError> {
     let invoice: Bolt11Invoice = text.parse().map_err(bad)?;
     Ok(invoice.payment_hash().to_string())

@@ -1,5 +1,7 @@
-//! Signed messages, which show who controls an address: those of wallets' keys, and those by which clients show that a
-//! Lightning node is theirs, as `lncli signmessage` writes them.
+//! Lightning message signing, which proves control of an address.
+//!
+//! There are two formats. Wallet keys sign a domain-separated message with Ed25519. Clients prove
+//! that they own a Lightning node with a signature from `lncli signmessage`.
 
 use super::{Lightning, node};
 use crate::{
@@ -15,10 +17,10 @@ use bitcoin::{
 };
 use strongroom_domain::{Address, Network};
 
-/// Separates the messages of wallets' keys from orders.
+/// The domain separator that distinguishes a wallet's signed messages from gate instructions.
 const DOMAIN: &[u8] = b"strongroom/lightning-message/1\0";
 
-/// The bytes that lnd puts before a text, and signs with it.
+/// The prefix that lnd adds to a message before signing it.
 const NODE_MESSAGE_PREFIX: &[u8] = b"Lightning Signed Message:";
 
 impl MessageScheme for Lightning {
@@ -51,12 +53,12 @@ fn encode(text: &str) -> Vec<u8> {
     [DOMAIN, text.as_bytes()].concat()
 }
 
-/// The node that signed a text. The signature is in zbase32. Its first byte says which of the possible
-/// keys made it.
+/// Recovers the public key of the node that signed `text`. The signature is z-base-32 encoded, and
+/// its first byte holds the recovery ID.
 fn signing_node(text: &str, signature: &str) -> Option<String> {
     let signature_bytes = from_zbase32(signature)?;
     let (recovery_byte, compact) = signature_bytes.split_first()?;
-    // 31 stands for a compressed key with recovery id 0.
+    // 31 denotes a compressed key with recovery ID 0.
     let id = RecoveryId::from_i32(i32::from(recovery_byte.checked_sub(31)?)).ok()?;
     let signature = RecoverableSignature::from_compact(compact, id).ok()?;
     let hash = sha256d::Hash::hash(&[NODE_MESSAGE_PREFIX, text.as_bytes()].concat());
@@ -65,10 +67,11 @@ fn signing_node(text: &str, signature: &str) -> Option<String> {
     Some(key.to_string())
 }
 
-/// Base32 in another order (<https://philzimmermann.com/docs/human-oriented-base-32-encoding.txt>), of 65 bytes.
+/// Decodes 65 bytes of z-base-32
+/// (<https://philzimmermann.com/docs/human-oriented-base-32-encoding.txt>).
 fn from_zbase32(text: &str) -> Option<[u8; 65]> {
     const DIGITS: &[u8] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
-    // 104 digits have 520 bits.
+    // 65 bytes are 520 bits, or 104 digits.
     if text.len() != 104 {
         return None;
     }
@@ -89,7 +92,7 @@ fn from_zbase32(text: &str) -> Option<[u8; 65]> {
 mod tests {
     use super::*;
 
-    /// Made by lnd 0.18.3-beta.rc3: `lncli signmessage strongroom`.
+    /// Generated with lnd 0.18.3-beta.rc3: `lncli signmessage strongroom`.
     const NODE: &str = "02593b3bebd6e91211ff29009e7129ad2106d0612f918b1c0f0669cdd2c164c377";
     const SIGNED: &str = "d7wdfn41twn4k3gqdm8y66ndae56b75pcmrrm8os14ghxh9kuoki6b9gm1hqp3sjhx3kfrc1cjof3phhwn9u1jhaxubgtwmkxndmg8hw";
 

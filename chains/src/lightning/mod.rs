@@ -1,11 +1,14 @@
-//! Lightning: bitcoin that the institution's own node pays and receives. Signers sign orders for the gate, the program
-//! beside the node. For the rest of Strongroom the node is a chain, and each of its payments is a block.
+//! The Lightning chain family: bitcoin sent and received by the institution's own node.
 //!
-//! Of a transfer's orders the gate lets at most one take effect. It recognizes them by the payment hash of their
-//! invoice, or by the transfer's id.
+//! Instead of transactions, signers sign [instructions](GateInstruction), also called *orders*, for
+//! the *gate*, the service that fronts the node. The rest of Strongroom treats the node as a chain
+//! in which each payment is a block.
 //!
-//! Clients have addresses as on other networks. Each is a child of the wallet's key, and the gate makes invoices
-//! for it.
+//! The gate lets at most one instruction per transfer take effect. It deduplicates them by their
+//! *receipt*: the invoice's payment hash, or otherwise a hash of the transfer ID.
+//!
+//! Clients have deposit addresses, as on other networks. Each is a child of the wallet's key, and
+//! the gate creates invoices for it.
 
 pub mod gate;
 mod instruction;
@@ -32,7 +35,7 @@ use strongroom_domain::{
     key::Protocol, wallet::ConflictKey,
 };
 
-/// Lightning on Bitcoin, and on its regtest.
+/// The [`ChainFamily`] for Lightning on Bitcoin mainnet and regtest.
 #[derive(Clone, Copy, Debug)]
 pub struct Lightning;
 
@@ -41,8 +44,8 @@ impl ChainFamily for Lightning {
         "bolt"
     }
 
-    /// Takes a node's public key, which an allowlist can name, a client's address, and Bitcoin addresses, to which
-    /// the node's own funds return.
+    /// Accepts a node's public key (which an allowlist can name), a client's deposit address, or a
+    /// Bitcoin address (for withdrawing the node's on-chain funds).
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         let client_address = || {
             let key = Some(text).filter(|text| text.len() == 64)?;
@@ -94,7 +97,7 @@ impl ChainFamily for Lightning {
         if node(to.as_str()).is_some() {
             return Ok(Amount::new(1));
         }
-        // `to` is a channel's outpoint. Closing a channel pays nobody.
+        // `to` is a channel outpoint, and closing a channel makes no payment.
         if to.as_str().contains(':') {
             return Ok(Amount::ZERO);
         }
@@ -107,9 +110,10 @@ impl ChainFamily for Lightning {
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError> {
         let order = GateInstruction::parse(unsigned.as_slice())?;
-        // Under another id, this order and the transfer's others wouldn't exclude each other.
+        // With a different transfer ID, this instruction wouldn't conflict with the transfer's
+        // others.
         if context.transfer != Some(order.transfer) {
-            return Err(bad("the order is for another transfer"));
+            return Err(bad("the instruction is for another transfer"));
         }
         let network = context.active_wallet.network;
         let request = context.intent.and_then(|intent| intent.request.as_ref());
@@ -117,10 +121,10 @@ impl ChainFamily for Lightning {
             (GateAction::Pay { invoice, .. }, Some(approved)) => {
                 let parsed = invoice::parse(network, invoice.clone()).map_err(bad)?;
                 if parsed.request != *approved {
-                    return Err(bad("the order pays another invoice than the approved one"));
+                    return Err(bad("the instruction pays another invoice than the approved one"));
                 }
                 if order.start_before > approved.expires_at {
-                    return Err(bad("the order ends after its invoice"));
+                    return Err(bad("the instruction expires after its invoice"));
                 }
                 (parsed.payee, parsed.amount, parsed.request.id)
             }
@@ -135,15 +139,15 @@ impl ChainFamily for Lightning {
             (GateAction::Return { to, amount, .. }, None) => {
                 let to =
                     Some(on_chain(network, to.as_str()).map_err(bad)?).filter(|read| read == to);
-                let to = to.ok_or_else(|| bad("the address isn't in its canonical spelling"))?;
+                let to = to.ok_or_else(|| bad("the address isn't in its canonical form"))?;
                 (to, *amount, receipt(order.transfer))
             }
-            (GateAction::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
+            (GateAction::Pay { .. }, None) => return Err(bad("no invoice was approved")),
             (
                 GateAction::Open { .. } | GateAction::Close { .. } | GateAction::Return { .. },
                 Some(_),
             ) => {
-                return Err(bad("an invoice was approved, and the order doesn't pay it"));
+                return Err(bad("an invoice was approved, but the instruction doesn't pay it"));
             }
         };
         let cost = order.act.max_fee();
@@ -169,7 +173,7 @@ impl ChainFamily for Lightning {
         unsigned: &Bytes,
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
-        let [signature] = signatures else { return Err(bad("an order has one signature")) };
+        let [signature] = signatures else { return Err(bad("expected exactly one signature")) };
         let raw = [signature.as_slice(), unsigned.as_slice()].concat();
         let id = SignedGateInstruction::read(&sender.ed25519_key().map_err(bad)?, &raw)?.id;
         Ok(SignedTx { raw: raw.into(), id: id.into() })
@@ -179,7 +183,8 @@ impl ChainFamily for Lightning {
         raw.as_slice().first_chunk().map(|signature| vec![*signature])
     }
 
-    /// Checks that the hash of a payment's preimage is the one in its invoice. Only the payee could know it before.
+    /// Verifies that the block hash is the preimage of the invoice's payment hash. Only the
+    /// recipient knows the preimage until the payment is made.
     fn check_proof(&self, unsigned: &Bytes, block: &BlockRef) -> Result<(), TransactionError> {
         let GateAction::Pay { invoice, .. } = GateInstruction::parse(unsigned.as_slice())?.act
         else {
@@ -199,19 +204,19 @@ impl ChainFamily for Lightning {
     }
 }
 
-/// Reads a Bitcoin address of the chain under the channels.
+/// Parses an address on the underlying Bitcoin network.
 fn on_chain(network: Network, text: &str) -> Result<Address, AddressError> {
     Bitcoin.parse_address(network.native_asset().network(), text)
 }
 
-/// Reads a node's public key, in hex.
+/// Parses a node's hex-encoded public key.
 fn node(text: &str) -> Option<Address> {
     let key = Some(text).filter(|text| text.len() == 66)?.parse::<PublicKey>().ok()?;
     key.to_string().parse().ok()
 }
 
-/// The name that all orders of a transfer share, so that at most one of them can take effect. Orders that pay an
-/// invoice share its payment hash instead.
+/// Returns the conflict key that all instructions of a transfer share, so that at most one can take
+/// effect. Instructions that pay an invoice use its payment hash instead.
 fn receipt(transfer: TransferId) -> String {
     hex::encode(Sha256::digest(transfer.0.as_bytes()))
 }

@@ -1,8 +1,13 @@
-//! Plans orders for the gate. One that didn't succeed in its time is followed by another, until the invoice expires.
+//! The server's [`Planner`] for Lightning, which plans instructions (*orders*) for the *gate*, the
+//! service that fronts the institution's node. An instruction that doesn't succeed in time is
+//! followed by another, until the invoice expires.
 //!
-//! The approved destination says what to order. If it came with an invoice, the node pays that. Otherwise it can be a
-//! node, with which a channel is opened, the output of a channel, which is closed, or a Bitcoin address, which gets some
-//! of the node's own funds.
+//! The approved destination determines the action:
+//!
+//! - an invoice: pay it
+//! - a node's public key: open a channel to it
+//! - a channel outpoint: close the channel
+//! - a Bitcoin address: pay it from the node's on-chain funds
 
 use super::{GateAction, GateInstruction, Lightning, node};
 use crate::{
@@ -15,7 +20,7 @@ use strongroom_domain::{
     Amount, Intent, Spends, Timestamp, key::ActiveKey, transfer::TransferRequest,
 };
 
-/// The gate's response about the present, from which orders are planned.
+/// The gate's current state, as far as planning needs it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LightningTxParams {
@@ -23,7 +28,8 @@ pub struct LightningTxParams {
     pub now: Timestamp,
 }
 
-/// The gate must begin an order within this many seconds. They are few, because a freeze can't stop a signed order.
+/// How long the gate has to start an instruction, in seconds. Kept short because a freeze can't
+/// stop an instruction that is already signed.
 const START_WITHIN_S: u64 = 300;
 
 impl Planner for Lightning {
@@ -40,8 +46,8 @@ impl Planner for Lightning {
         Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
 
-    /// Plans the next order after one that came to nothing. The node makes the payment at most once, so it needn't
-    /// wait.
+    /// Plans the next instruction after an unsuccessful one. It doesn't have to wait for the
+    /// earlier ones to expire, because the node pays at most once.
     fn replace(
         &self,
         _: &WalletContext<'_>,
@@ -51,14 +57,14 @@ impl Planner for Lightning {
         let tx_params: &LightningTxParams = &tx_params.read()?;
         let attempts = stuck.attempts;
         let obstacle = if stuck.cancels()? {
-            PlanError::not_yet("nobody can take a Lightning payment back")
+            PlanError::not_yet("a Lightning payment can't be recalled")
         } else {
             match order(&attempts.request.intent, stuck.max_fee, tx_params) {
                 Ok(planned) => return Ok(planned),
                 Err(reason) => reason,
             }
         };
-        // The transfer has expired when the gate can't begin any of its orders any more.
+        // The transfer expires once the gate can no longer start any of its instructions.
         let mut expires = None;
         for attempt in all_attempts(attempts) {
             let order =
@@ -74,13 +80,13 @@ impl Planner for Lightning {
         }
     }
 
-    /// Nothing has to be swept, because all of a wallet's addresses share one balance.
+    /// There is nothing to sweep, because all of a wallet's addresses share one balance.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
         None
     }
 }
 
-/// Plans an order that does what was approved.
+/// Plans the instruction that carries out `intent`.
 pub(super) fn order(
     intent: &Intent,
     max_fee: Amount,

@@ -1,5 +1,8 @@
-//! Verifies a cosigner's signature in the proof of possession of a multisig key. Hardware wallets that sign
-//! no digests can sign the text as a message (BIP 137).
+//! Verifies one cosigner's signature in a multisig key's proof of possession, which shows that
+//! every cosigner can sign.
+//!
+//! Hardware wallets that can't sign a raw digest may sign the text as a Bitcoin message (BIP 137)
+//! instead.
 
 use super::{PROOF_BRANCH, ProofOfPossessionError, digest};
 use crate::bitcoin::{
@@ -13,11 +16,11 @@ use bitcoin::{
 };
 use strongroom_domain::Bytes;
 
-/// Verifies that the cosigner at `place`, which counts from 0, signed the message.
+/// Verifies that the cosigner at zero-based index `place` in the descriptor signed `message`.
 ///
-/// An extended key signs with its child `2/epoch`, a fixed key with itself. A signature has 64
-/// bytes over [`digest`], in the form of the wallet's own signatures (ECDSA with low *s*, or BIP
-/// 340), or 65 bytes over the text (BIP 137).
+/// An extended key signs with its child `2/epoch`, and a fixed key signs directly. The signature is
+/// either 64 bytes over [`digest`] in the wallet's own scheme (low-*s* ECDSA or BIP 340) or, for
+/// extended keys only, 65 bytes over the text (BIP 137).
 pub fn verify_cosigner(
     descriptor: &Descriptor,
     place: usize,
@@ -32,14 +35,15 @@ pub fn verify_cosigner(
         (Some(signature), _) => {
             descriptor.script_type().verifies(&public, &digest(message), &signature)
         }
-        // A fixed key is also the key of every address, and its owner may have signed such a
-        // message for another purpose.
+        // BIP 137 is not accepted for a fixed key. It is also the key of every address, so its
+        // owner may have signed such a message for another purpose.
         (None, Some(signature)) if key.derives() => verify_message(message, &signature, &public),
         (None, _) => false,
     };
     if is_valid { Ok(()) } else { Err(refuse()) }
 }
 
+/// Returns the public key that signs a cosigner's proof for `epoch`.
 fn proving_key(key: &KeyExpression, epoch: u32) -> Option<PublicKey> {
     match key {
         KeyExpression::Fixed(key) => Some(*key),
@@ -51,6 +55,7 @@ fn proving_key(key: &KeyExpression, epoch: u32) -> Option<PublicKey> {
     }
 }
 
+/// Verifies a BIP 137 message signature.
 fn verify_message(message: &str, signature: &[u8; 65], public: &PublicKey) -> bool {
     let recovered = MessageSignature::from_slice(signature)
         .and_then(|signature| signature.recover_pubkey(&SECP, signed_msg_hash(message)));

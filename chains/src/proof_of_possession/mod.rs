@@ -1,8 +1,11 @@
-//! Verifies proofs of possession, which show that a key can sign. Keys make them before a wallet uses them.
-//! They have no network then, and some never get one, so these are no [`Messages`](crate::Messages).
+//! Verifies proofs of possession, which show that a key can sign before any wallet relies on it.
 //!
-//! What a key signs is never a transaction's digest, and a group key on secp256k1 signs with a child
-//! that has no address.
+//! A key has no network at that point, and some never get one, so proofs don't use a network's
+//! [`MessageScheme`](crate::MessageScheme). Each proof is for one *epoch*, a generation of the
+//! key's shares.
+//!
+//! A proof can't double as a transaction signature: its digest is domain-separated, and a secp256k1
+//! MPC key signs it with a child key that has no address.
 
 use crate::{
     DevicePublicKey,
@@ -20,52 +23,60 @@ mod cosigner;
 
 pub use cosigner::verify_cosigner;
 
-/// Separates this digest from every other use of SHA-256.
+/// The domain separator for the proof's digest.
 pub(crate) const DOMAIN: &[u8] = b"strongroom/proof-of-possession/v1\0";
 
-/// The branch whose children sign proofs of possession. Addresses have branches 0 and 1 (BIP 44).
+/// The derivation branch reserved for proofs of possession. Addresses use branches 0 and 1 (BIP
+/// 44).
 const PROOF_BRANCH: u32 = 2;
 
+/// Why a proof of possession is invalid.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProofOfPossessionError {
+    /// The event log doesn't contain the key.
     #[error("the log has no such key")]
     NoKey,
-    /// Most keys need one signature, multisig keys one from each cosigner.
+    /// The number of signatures is wrong. A multisig key needs one per cosigner, and other keys
+    /// need one.
     #[error("the proof has {actual} signatures; expected {wanted}")]
     Count { wanted: usize, actual: usize },
+    /// The recorded public key is invalid for its protocol.
     #[error("the public key is not that of a {} key", protocol.name())]
     Key { protocol: Protocol },
-    /// The signature is another key's, for another message, or in a second form.
+    /// A signature is from a different key, for a different message, or not in canonical form.
     #[error("signature {place} is not this key's signature of its proof of possession")]
     Signature {
-        /// Counts from 1.
+        /// The signature's position in the proof, starting at 1.
         place: usize,
     },
 }
 
-/// SHA-256 of the domain, a zero byte and the message
-/// ([`strongroom_domain::approval_message::proof_of_possession`]).
+/// Returns the digest to sign: the SHA-256 of the domain separator, a zero byte and `message` (see
+/// [`strongroom_domain::approval_message::proof_of_possession`]).
 ///
-/// No transaction has this digest: Bitcoin's are tagged hashes (BIP 340) or begin with other
-/// bytes, Ethereum's are Keccak-256, Starknet's Poseidon. Tron's are SHA-256 too, but contain their
-/// sender's account, which is no text.
+/// No transaction has this digest. Bitcoin's are tagged hashes (BIP 340) or have a different
+/// prefix, Ethereum uses Keccak-256, and Starknet uses Poseidon. Tron also uses SHA-256, but its
+/// transactions contain the sender's binary address, which is not text.
 pub fn digest(message: &str) -> [u8; 32] {
     Sha256::new().chain_update(DOMAIN).chain_update(message.as_bytes()).finalize().into()
 }
 
-/// The path of the child that signs the proof of possession of an epoch. No address has it.
+/// Returns the path of the child key that signs the proof for `epoch`. No address uses it.
 pub const fn path(epoch: u32) -> KeyPath {
     KeyPath { change: PROOF_BRANCH, index: epoch }
 }
 
-/// The message that the participants of a threshold key sign. An Ed25519 key signs with itself, although it
-/// has children: no transaction looks like the message (docs/decisions/0037-ed25519-in-shares.md).
+/// Returns the payload that the participants of a threshold key sign.
+///
+/// An Ed25519 key signs directly rather than with a child, which is safe because no transaction
+/// resembles the message (docs/decisions/0037-ed25519-in-shares.md).
 pub fn payload(protocol: Protocol, epoch: u32, message: &str) -> SigningPayload {
     let path = (protocol != Protocol::FrostEd25519).then(|| path(epoch));
     SigningPayload { path, message: digest(message).to_vec() }
 }
 
-/// Verifies the proof of possession of an event `key.proven`. `state` is the log's state after it.
+/// Verifies the proof of possession in a `key.proven` event. `state` is the state after that event.
 pub fn check_proven(
     state: &State,
     id: KeyId,
@@ -109,7 +120,8 @@ pub fn verify_proof(
     })
 }
 
-/// Verifies the signature of a key without cosigners. `None` if the public key is not one of its protocol.
+/// Verifies the signature of a non-multisig key. Returns `None` if the public key is invalid for
+/// its protocol.
 fn is_signed(active: &ActiveKey, epoch: u32, digest: &[u8; 32], signature: &Bytes) -> Option<bool> {
     let protocol = active.plan.protocol;
     let child = || GroupKey::from_bytes(active.public_key.as_slice()).ok()?.child(path(epoch)).ok();
@@ -120,7 +132,7 @@ fn is_signed(active: &ActiveKey, epoch: u32, digest: &[u8; 32], signature: &Byte
     let public = if protocol == Protocol::Dkls23Secp256k1 {
         DevicePublicKey::Secp256k1(child()?.to_bytes())
     } else if protocol == Protocol::FrostEd25519 {
-        // See `payload`: the group key itself signs, like a device's key.
+        // See `payload`: the group key signs directly, like a device key.
         DevicePublicKey::parse(Protocol::VaultEd25519, &active.public_key).ok()?
     } else {
         DevicePublicKey::parse(protocol, &active.public_key).ok()?

@@ -1,8 +1,11 @@
-//! Legacy messages, which transactions sign: a header, the accounts, a recent blockhash, and
-//! instructions for programs (`solana_message::legacy::Message`).
+//! Encoding and parsing of legacy transaction messages (`solana_message::legacy::Message`).
 //!
-//! Lists have at most 127 items here, so that each length is one byte. Versioned messages are refused,
-//! because they can take accounts from a look-up table that only the chain knows.
+//! The message is the signed part of a transaction: a header, the accounts, a recent blockhash and
+//! the instructions. `transaction.rs` decides which instructions are allowed.
+//!
+//! Our lists have at most 127 items, so every length prefix is one byte. Versioned messages are
+//! rejected because they can load accounts from an address lookup table, which only exists on
+//! chain.
 
 use super::Key;
 use crate::{TransactionError, family::bad};
@@ -10,9 +13,10 @@ use crate::{TransactionError, family::bad};
 /// The maximum length of a transaction (`PACKET_DATA_SIZE`).
 const MAX_BYTES: usize = 1_232;
 
-/// The first bit of a versioned message.
+/// The bit of the first byte that marks a versioned message.
 const VERSIONED: u8 = 0x80;
 
+/// An account and the access that an instruction needs to it (the SDK's `AccountMeta`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Account {
     pub(super) key: Key,
@@ -34,7 +38,7 @@ impl Account {
     }
 }
 
-/// A call of a program.
+/// A program invocation to be encoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Instruction {
     pub(super) program: Key,
@@ -42,8 +46,8 @@ pub(super) struct Instruction {
     pub(super) data: Vec<u8>,
 }
 
-/// All accounts of a transaction: first those that sign, and among both kinds first those that can
-/// change. The payer is the first.
+/// Returns a transaction's deduplicated accounts in message order: signers before non-signers, and
+/// writable before read-only within each group. The fee payer comes first.
 pub(super) fn accounts(payer: Key, instructions: &[Instruction]) -> Vec<Account> {
     let mut accounts = vec![Account::write(payer).signing()];
     let named = instructions.iter().flat_map(|call| call.accounts.iter().copied());
@@ -57,12 +61,12 @@ pub(super) fn accounts(payer: Key, instructions: &[Instruction]) -> Vec<Account>
             None => accounts.push(account),
         }
     }
-    // The order is stable, so the payer stays the first.
+    // The sort is stable, so the fee payer stays first.
     accounts.sort_by_key(|account| (!account.signs, !account.is_writable));
     accounts
 }
 
-/// The message in the only form that is signed.
+/// Encodes a message in the only form that signers accept.
 pub(super) fn encode(payer: Key, blockhash: &Key, instructions: &[Instruction]) -> Vec<u8> {
     let accounts = accounts(payer, instructions);
     let count = |matches: &dyn Fn(&Account) -> bool| {
@@ -71,7 +75,7 @@ pub(super) fn encode(payer: Key, blockhash: &Key, instructions: &[Instruction]) 
     let index = |key: &Key| {
         length(accounts.iter().position(|account| account.key == *key).unwrap_or(usize::MAX))
     };
-    // The header says how many accounts sign, and how many of those that do and don't sign are read-only.
+    // The header counts the signers, the read-only signers and the read-only non-signers.
     let mut bytes = vec![
         count(&|account| account.signs),
         count(&|account| account.signs && !account.is_writable),
@@ -90,12 +94,13 @@ pub(super) fn encode(payer: Key, blockhash: &Key, instructions: &[Instruction]) 
     bytes
 }
 
-/// Writes a length or an index in one byte. No list of ours has more than 127 items.
+/// Encodes a length or index as one byte. None of our lists has more than 127 items.
 fn length(count: usize) -> u8 {
     u8::try_from(count).unwrap_or(u8::MAX)
 }
 
-/// A call as a message contains it. Which accounts sign and change follows from the whole message.
+/// An instruction parsed from a message. It has no signer or writable flags, because those apply to
+/// the message as a whole.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Call<'a> {
     pub(super) program: Key,
@@ -103,21 +108,23 @@ pub(super) struct Call<'a> {
     pub(super) data: &'a [u8],
 }
 
+/// A parsed legacy message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Message<'a> {
-    /// All accounts, in the order in which nodes list their balances.
+    /// All accounts, in the order in which nodes report their balances.
     pub(super) accounts: Vec<Key>,
-    /// The keys that must sign. The first one pays.
+    /// The keys that must sign. The first is the fee payer.
     pub(super) signers: Vec<Key>,
     pub(super) blockhash: Key,
     pub(super) calls: Vec<Call<'a>>,
 }
 
 impl<'a> Message<'a> {
-    /// Reads any legacy message. Callers must compare it with what [`encode`] writes.
+    /// Parses any legacy message. This doesn't check for canonical form, so callers must compare
+    /// the bytes with the output of [`encode`].
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, TransactionError> {
         if bytes.len() > MAX_BYTES {
-            return Err(bad(format!("{} bytes are more than a transaction has", bytes.len())));
+            return Err(bad(format!("{} bytes exceed the maximum transaction size", bytes.len())));
         }
         if bytes.first().is_some_and(|first| first & VERSIONED != 0) {
             let reason = "a versioned message, which can use an address look-up table: expected a \
@@ -146,7 +153,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// The bytes that are left to read.
+/// A cursor over the unread bytes.
 struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {
@@ -156,7 +163,7 @@ impl<'a> Rest<'a> {
         Some(*taken)
     }
 
-    /// A list of bytes after its length.
+    /// Reads a length-prefixed byte string.
     fn list(&mut self) -> Option<&'a [u8]> {
         let [length] = self.take()?;
         let (taken, rest) = self.0.split_at_checked(length.into())?;

@@ -1,8 +1,9 @@
-//! Solana: payments of SOL, and of tokens by both token programs. Nothing here holds a private key or
-//! asks a node.
+//! The Solana chain family: payments of SOL, SPL tokens and Token-2022 tokens. This module handles
+//! no private keys and does no I/O.
 //!
-//! Transactions have no numbers here, and spend no outputs. At most one transaction of a transfer can take effect,
-//! because each creates the same account, the transfer's receipt (`transaction.rs`).
+//! Solana transactions have neither a sequential nonce nor UTXOs to make them conflict. Instead,
+//! every attempt (candidate transaction) of a transfer creates the same account, the transfer's
+//! *receipt*, so at most one can succeed. See `transaction.rs`.
 
 mod address;
 mod message;
@@ -33,12 +34,12 @@ use strongroom_domain::{
 };
 use transaction::{Pays, Transaction};
 
-/// Solana and its testnets.
+/// The [`ChainFamily`] for Solana and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Solana;
 
-/// The least balance of an account, in lamports: 6 960 for each of the 128 bytes that every account counts. A payment
-/// fails if it leaves less in an account, but not nothing.
+/// The rent-exempt minimum of an account without data, in lamports: 6,960 for each of the 128 bytes
+/// of account overhead. A payment fails if it leaves a smaller non-zero balance.
 const MIN_BALANCE: u128 = 128 * 6_960;
 
 impl ChainFamily for Solana {
@@ -93,17 +94,18 @@ impl ChainFamily for Solana {
                 (vec![payment(context, pays)?], if pays.token.is_some() { 0 } else { pays.amount })
             }
         };
-        // The address that pays coins also pays the network. For tokens, the wallet's omnibus address does.
+        // The sending address pays the fee of a SOL payment, and the omnibus address that of a
+        // token payment. Either may pay for a cancellation.
         let payers = match &transaction.pays {
             None => vec![own_key, from],
             Some(Pays { token: Some(_), .. }) => vec![own_key],
             Some(Pays { token: None, .. }) => vec![from],
         };
-        // Otherwise the money of other clients could pay.
+        // Any other address could be holding other clients' funds.
         if !payers.contains(&transaction.payer)
             || transaction.pays.as_ref().is_some_and(|pays| pays.from != from)
         {
-            return Err(bad("another address pays than the transfer's"));
+            return Err(bad("the sender or fee payer is not the address that the transfer uses"));
         }
         let cost = transaction.cost()?;
         let max_spent = cost.checked_add(Amount::new(native.into()));
@@ -132,8 +134,8 @@ impl ChainFamily for Solana {
         let signers = message::Message::parse(unsigned.as_slice())?.signers;
         let own_keys = [own_key(sender)?, sender.ed25519_key().map_err(bad)?];
         if let Some(stranger) = signers.iter().find(|signer| !own_keys.contains(signer)) {
-            let stranger = address::encode(stranger).map_err(bad)?;
-            return Err(bad(format!("{stranger} would have to sign, and it isn't the wallet's")));
+        let stranger = address::encode(stranger).map_err(bad)?;
+        return Err(bad(format!("{stranger} would have to sign, and it isn't the wallet's")));
         }
         check_count(signatures, signers.len())?;
         let is_valid = |(signer, signature): (&Key, &[u8; 64])| {
@@ -158,11 +160,12 @@ impl ChainFamily for Solana {
     }
 }
 
-/// The key of the wallet's omnibus address.
+/// Returns the public key of the wallet's omnibus address.
 fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
     key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OMNIBUS).map_err(bad)
 }
 
+/// Converts a decoded payment to a [`Payment`]. Fails if the policy doesn't list its token.
 fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, TransactionError> {
     let network = context.active_wallet.network;
     let asset = match &pays.token {

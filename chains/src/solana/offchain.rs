@@ -1,6 +1,7 @@
-//! Signed messages, which show who controls an address. Solana's wallets call them off-chain messages
-//! (sRFC 3, version 1). Networks never take them for transactions, because no transaction begins with
-//! their first byte.
+//! Solana message signing, which proves control of an address.
+//!
+//! Our wallets sign off-chain messages (sRFC 3, version 1). These can't be mistaken for
+//! transactions, because no transaction begins with their first byte, 0xff.
 
 use super::{Key, Solana, address};
 use crate::{
@@ -10,10 +11,10 @@ use crate::{
 use bitcoin::base58;
 use strongroom_domain::{Address, Network};
 
-/// The signing domain, the version, and the number of signers.
+/// The message header: the signing domain, the version and the number of signers.
 const START: &[u8; 18] = b"\xffsolana offchain\x01\x01";
 
-/// The longest base58 text of a signature. Decoding takes quadratic time.
+/// The maximum base58 length of a signature. Checked before decoding, which takes quadratic time.
 const MAX_CHARACTERS: usize = 88;
 
 impl MessageScheme for Solana {
@@ -32,7 +33,7 @@ impl MessageScheme for Solana {
         let Some(key) = address::decode(address.as_str()) else { return false };
         let short = Some(signature).filter(|text| text.len() <= MAX_CHARACTERS);
         let signed = short.and_then(|text| base58::decode(text).ok()).unwrap_or_default();
-        // Clients' wallets sign the text itself, so both forms are valid.
+        // Clients' wallets sign the plain text, so accept both forms.
         let messages = [encode(&key, text), text.as_bytes().to_vec()];
         messages.iter().any(|message| DevicePublicKey::Ed25519(key).verifies(message, &signed))
     }

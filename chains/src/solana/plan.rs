@@ -1,11 +1,13 @@
-//! Plans transactions: which address pays, and what is offered for their execution.
+//! Transaction planning for Solana: the server's [`Planner`] implementation, which chooses the fee
+//! payer and the priority fee.
 //!
-//! Every attempt of a transfer creates the same account, which is called the transfer's receipt. It can exist only
-//! once, so at most one attempt can take effect. A transaction that took too long expires, and another one with a recent
-//! blockhash follows.
+//! Every *attempt* (candidate transaction) of a transfer creates the same account, the transfer's
+//! *receipt*. It can be created only once, so at most one attempt can succeed. An attempt that
+//! expires is followed by another with a fresh blockhash.
 //!
-//! The wallet's `own` address always signs, because only it can create the receipt. In an internal transfer, the money can
-//! come `from` a client's address. The address that pays SOL also pays the network. For tokens the `own` address does.
+//! The wallet's omnibus address (`own`) always signs, because only it can create the receipt. In an
+//! internal transfer, the funds may come `from` a client's deposit address. The sending address
+//! pays the fee of a SOL payment, and the omnibus address that of a token payment.
 
 use super::{
     Key, MIN_BALANCE, Solana, address, token,
@@ -21,26 +23,26 @@ use strongroom_domain::{
     transfer::TransferRequest,
 };
 
-/// A node's response about the present, from which transactions are planned.
+/// The current blockhash and prices, as reported by a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SolanaTxParams {
-    /// A recent block, in base58. A transaction that names it is valid for 150 blocks after it.
+    /// A recent blockhash, in base58. A transaction that uses it is valid for the next 150 blocks.
     pub blockhash: BlockHash,
-    /// The price that transactions offer now for each unit of execution, in millionths of a lamport.
+    /// The market price per compute unit, in micro-lamports.
     pub unit_price: u64,
-    /// The least balance of an account with one byte of data, in lamports.
+    /// The rent-exempt minimum of an account with one byte of data, in lamports.
     pub rent: u64,
 }
 
-/// More than a payment of coins uses, which is 750 units.
+/// The compute unit limit for a SOL payment, which uses 750.
 const NATIVE_UNITS: u32 = 1_500;
 
-/// Most payments of tokens use less than 30 000 units. Opening an account can take more, because its
-/// program searches for the address.
+/// The compute unit limit for a token payment. Most use less than 30,000, but creating the
+/// associated token account can take more, because its program searches for the address.
 const TOKEN_UNITS: u32 = 100_000;
 
-/// After others have expired, an attempt offers at most this many times the market's price.
+/// The cap on a retry's compute unit price, as a multiple of the market price.
 const MAX_MARKET_PRICES: u64 = 8;
 
 impl Planner for Solana {
@@ -78,7 +80,7 @@ impl Planner for Solana {
         let keys = Keys::derive(context.key, context.from)?;
         let earlier =
             stuck.earlier(|bytes| Transaction::parse(bytes, keys.own, intent.transfer))?;
-        // Too low a price may be the reason why the last one came to nothing.
+        // The last attempt may have failed because its price was too low, so double it.
         let highest = earlier.iter().map(|earlier| earlier.unit_price).max().unwrap_or_default();
         let market_price = tx_params.unit_price;
         let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
@@ -92,7 +94,7 @@ impl Planner for Solana {
         }
     }
 
-    /// A sweep has two signatures: that of the client's address, and that of the wallet's own.
+    /// A sweep has two signatures: the deposit address's and the omnibus address's.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: SolanaTxParams = tx_params.read().ok()?;
         Some(cost(2, NATIVE_UNITS, tx_params.unit_price, tx_params.rent, false))
@@ -104,7 +106,7 @@ impl Planner for Solana {
     }
 }
 
-/// The keys of the wallet's omnibus address, and of the one that the money comes from.
+/// The public keys of the wallet's omnibus address (`own`) and of the sending address (`from`).
 struct Keys {
     own: Key,
     from: Key,
@@ -116,7 +118,8 @@ impl Keys {
         Ok(Self { own: key_at(AddressPath::OMNIBUS)?, from: key_at(from)? })
     }
 
-    /// A payment of nothing to the wallet itself, which offers nothing yet.
+    /// Builds a zero-amount payment to the omnibus address with no priority fee, for the caller to
+    /// fill in.
     fn draft(
         &self,
         transfer: TransferId,
@@ -139,7 +142,7 @@ impl Keys {
     }
 }
 
-/// The token that is paid. `None` for coins.
+/// Returns the mint of the token being paid, or `None` for SOL.
 fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
     if intent.asset.is_native() {
         return Ok(None);
@@ -148,16 +151,17 @@ fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
     Ok(Some(mint.ok_or_else(|| bad(format!("the policy has no token {}", intent.asset)))?))
 }
 
-/// The price that an attempt offers for its execution. Prices are for each unit, in millionths of a lamport.
+/// The priority fee that an attempt aims to pay. Prices are in micro-lamports per compute unit.
 struct Offer {
     price: u64,
     market_price: u64,
-    /// The maximum fee.
+    /// The limit on the total cost, in lamports.
     max_fee: Amount,
 }
 
 impl Offer {
-    /// Adds the price to a transaction. Fails if the max fee has no room for the market's price.
+    /// Sets the transaction's price, lowered if necessary to fit the max fee. Fails if even the
+    /// market price doesn't fit.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
         let Self { price, market_price, max_fee } = *self;
         let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
@@ -170,6 +174,7 @@ impl Offer {
     }
 }
 
+/// Prices `draft`, and fills in the intent's destination and amount.
 fn pay(
     draft: Transaction,
     intent: &Intent,
@@ -189,14 +194,14 @@ fn planned(transaction: &Transaction) -> Result<PlannedTx, PlanError> {
     Ok(PlannedTx { unsigned: transaction.encode()?.into(), fee: transaction.cost()? })
 }
 
-/// Checks that the address that pays the network keeps either nothing or what each account must have.
+/// Checks that the fee payer is left with either nothing or at least the rent-exempt minimum.
 fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Result<(), PlanError> {
     let intent = &request.intent;
     let native = request.intent.network().native_asset();
     let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OMNIBUS };
     let balance = payer.funds.balance()?.at(fee_path).balance_in(native).amount;
     let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
-    // `check_balances` has refused what the balance doesn't cover, so 0 means that nothing is left.
+    // `check_balances` has already rejected an insufficient balance, so 0 means fully spent.
     let remainder = spent.get(&native).and_then(|spent| balance.checked_sub(*spent));
     let remainder = remainder.unwrap_or_default().units();
     if remainder == 0 || remainder >= MIN_BALANCE {

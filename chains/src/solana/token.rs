@@ -1,4 +1,6 @@
-//! Tokens of Solana: SPL tokens (`token:<mint>`) and those of Token-2022 (`token22:<mint>`).
+//! Maps between Solana mints and the tokens listed in the institution's policy.
+//!
+//! A token ID is `token:<mint>` for an SPL token, or `token22:<mint>` for Token-2022.
 
 use super::{
     Key, address,
@@ -8,10 +10,10 @@ use super::{
 use crate::AddressError;
 use strongroom_domain::{Address, Asset, Network, Token, TokenId, Tokens};
 
-/// The token standards of the policy, with the programs that have their tokens.
+/// The token standards that a policy can name, each with its token program.
 const STANDARDS: [(&str, Key); 2] = [("token", TOKEN), ("token22", TOKEN_2022)];
 
-/// Checks that wallets can hold such a token.
+/// Verifies that `id` has a supported standard and a valid mint address.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if program_of(id).is_none() {
         return Err(AddressError::token_standard(network, id, "token or token22"));
@@ -25,7 +27,7 @@ fn program_of(id: &TokenId) -> Option<Key> {
     entry.map(|(_, program)| program)
 }
 
-/// The program and the mint of a token. `None` if the token isn't one of Solana.
+/// Returns a token's program ID and mint address, or `None` if it is not a Solana token.
 pub fn mint_of(network: Network, token: &Token) -> Option<(Key, Key)> {
     let mint = address::parse(network, token.id.contract().as_str()).ok()?;
     Some((program_of(&token.id)?, mint))
@@ -36,9 +38,9 @@ pub(super) fn mint(network: Network, token: &Token) -> Option<Mint> {
     Some(Mint { program, address, decimals: token.decimals })
 }
 
-/// The asset that the policy has for a mint.
+/// Looks up the asset for a mint. Returns `None` if the policy doesn't list it.
 pub fn asset_of(tokens: &Tokens, network: Network, mint: &Address) -> Option<Asset> {
     let mut admitted = tokens.on(network);
-    // Unlike hexadecimal addresses, these have one spelling.
+    // Unlike hex addresses, base58 addresses have a single encoding, so compare them directly.
     admitted.find(|(_, token)| token.id.contract() == mint).map(|(asset, _)| asset)
 }

@@ -1,8 +1,10 @@
-//! The only transactions that we sign: a payment of coins or a token, or a cancellation. Each of them
-//! creates the receipt of its transfer, an account that can exist only once.
+//! The only Solana transactions that Strongroom signs: a SOL payment, a token payment or a
+//! cancellation. The planner encodes them, and signers parse them before signing.
 //!
-//! The receipt gets coins and one byte of data. Without coins it would vanish at once, and without data it
-//! could be emptied (docs/decisions/0050-solana.md).
+//! Each one creates its transfer's *receipt*, an account derived from the transfer ID. It can be
+//! created only once, so at most one transaction per transfer can succeed. The receipt gets
+//! lamports and one byte of data: without lamports it would be deleted immediately, and without
+//! data it could be drained (docs/decisions/0050-solana.md).
 
 use super::{
     Key,
@@ -16,53 +18,56 @@ use strongroom_domain::{Amount, TransferId};
 /// The fee for each signature, in lamports (`DEFAULT_TARGET_LAMPORTS_PER_SIGNATURE`).
 const SIGNATURE_FEE: u128 = 5_000;
 
-/// The most that a new token account costs, in lamports: 6 960 for each of 200 bytes, and of the 128 that every
-/// account counts. Accounts of SPL tokens have 165 bytes, and those of Token-2022 a few more for each extension.
-/// The network takes only the rent for the actual length.
+/// An upper bound on the rent for a new token account, in lamports: 6,960 per byte, for 200 bytes
+/// of data plus 128 of account overhead. SPL token accounts have 165 bytes, and Token-2022 accounts
+/// a few more per extension. The network charges only for the actual size.
 const TOKEN_ACCOUNT_RENT: u128 = (128 + 200) * 6_960;
 
-/// Prices for execution are in millionths of a lamport.
+/// Micro-lamports per lamport. Compute unit prices are in micro-lamports.
 const MICROLAMPORTS: u128 = 1_000_000;
 
+/// The variable parts of a transaction, from which its message is encoded deterministically.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
     pub(super) transfer: TransferId,
-    /// The wallet's omnibus address. It signs for the receipt.
+    /// The wallet's omnibus address, which signs to create the receipt.
     pub(super) own: Key,
-    /// Pays the network.
+    /// The fee payer.
     pub(super) payer: Key,
     pub(super) blockhash: Key,
-    /// The units of execution that the transaction may use, and pays for.
+    /// The compute unit limit, which is paid for in full.
     pub(super) units: u32,
-    /// The price of each unit, in millionths of a lamport.
+    /// The price per compute unit, in micro-lamports.
     pub(super) unit_price: u64,
-    /// The coins that the receipt gets, in lamports. Never 0. Nobody can get them back.
+    /// The lamports that fund the receipt. Never 0, and never recoverable.
     pub(super) rent: u64,
     /// `None` for a cancellation.
     pub(super) pays: Option<Pays>,
 }
 
+/// The payment that a transaction makes. `from` and `to` are owner addresses, not token accounts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Pays {
     pub(super) from: Key,
     pub(super) to: Key,
-    /// In base units.
+    /// The amount, in base units.
     pub(super) amount: u64,
-    /// `None` for coins.
+    /// `None` for SOL.
     pub(super) token: Option<Mint>,
 }
 
+/// A token as `TransferChecked` identifies it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Mint {
-    /// The token program that the token belongs to.
+    /// The token program that owns the mint.
     pub(super) program: Key,
     pub(super) address: Key,
     pub(super) decimals: u8,
 }
 
 impl Transaction {
-    /// Reads a transaction of this transfer. Refuses everything that [`Self::encode`] wouldn't have
-    /// written.
+    /// Parses a transaction of `transfer`, where `own` is the wallet's omnibus address. Rejects
+    /// anything that [`Self::encode`] would not produce.
     pub(super) fn parse(
         bytes: &[u8],
         own: Key,
@@ -86,7 +91,7 @@ impl Transaction {
         ))
     }
 
-    /// Reads only what a transaction can choose. [`Self::parse`] compares everything else.
+    /// Extracts the variable fields. [`Self::parse`] verifies everything else by re-encoding.
     fn read(message: &Message<'_>, own: Key, transfer: TransferId) -> Option<Self> {
         let [limit, price, rent, _receipt, payment @ ..] = message.calls.as_slice() else {
             return None;
@@ -112,35 +117,36 @@ impl Transaction {
         Ok(message::encode(self.payer, &self.blockhash, &self.instructions()?))
     }
 
-    /// The keys that must sign, in the order of their signatures.
+    /// Returns the keys that must sign, in signature order.
     pub(super) fn signers(&self) -> Result<Vec<Key>, TransactionError> {
         let accounts = message::accounts(self.payer, &self.instructions()?);
         Ok(accounts.iter().filter(|account| account.signs).map(|account| account.key).collect())
     }
 
-    /// The account that no other transaction of this transfer can create.
+    /// Returns the receipt's address, which is the same for every transaction of this transfer.
     pub(super) fn receipt(&self) -> Key {
         with_seed(&self.own, &self.seed(), &SYSTEM)
     }
 
-    /// The transfer's id in 32 hexadecimal digits, the maximum length of a seed.
+    /// Returns the receipt's seed: the transfer ID as 32 hex digits, the maximum seed length.
     fn seed(&self) -> String {
         self.transfer.0.simple().to_string()
     }
 
-    /// The most that the network takes.
+    /// Returns the maximum total cost in lamports, including rent.
     pub(super) fn cost(&self) -> Result<Amount, TransactionError> {
         let is_token = self.pays.as_ref().is_some_and(|pays| pays.token.is_some());
         Ok(cost(self.signers()?.len(), self.units, self.unit_price, self.rent, is_token))
     }
 
-    /// The part of the cost that the network takes also if the transaction fails, and so opens no account.
+    /// Returns the part of the cost that is charged even if the transaction fails and creates no
+    /// accounts.
     pub(super) fn fee(&self) -> Result<Amount, TransactionError> {
         Ok(cost(self.signers()?.len(), self.units, self.unit_price, 0, false))
     }
 
-    /// The same transaction, which offers as much as `max_fee` allows, but at most `price` for each unit.
-    /// `None` if it costs too much without any price.
+    /// Returns this transaction with the highest compute unit price, up to `price`, that fits
+    /// `max_fee`. Returns `None` if it exceeds `max_fee` even at a price of zero.
     pub(super) fn offering(
         self,
         price: u64,
@@ -154,6 +160,8 @@ impl Transaction {
         Ok(Some(Self { unit_price: price.min(price_limit), ..free }))
     }
 
+    /// Returns the instructions: compute unit limit, compute unit price, receipt funding, receipt
+    /// allocation, and then the payment, if any.
     pub(super) fn instructions(&self) -> Result<Vec<Instruction>, TransactionError> {
         let offer = |data| Instruction { program: COMPUTE_BUDGET, accounts: Vec::new(), data };
         let mut instructions = vec![
@@ -168,7 +176,8 @@ impl Transaction {
         Ok(instructions)
     }
 
-    /// Fails if the receipt has data already.
+    /// Returns the instruction that allocates the receipt. It fails on chain if the receipt already
+    /// has data, which is what prevents a second payment.
     fn allocate(&self) -> Instruction {
         let seed = self.seed();
         let length = u64::try_from(seed.len()).unwrap_or(u64::MAX);
@@ -188,7 +197,8 @@ impl Transaction {
     }
 }
 
-/// The most that the network takes, in lamports.
+/// Returns a transaction's maximum cost in lamports: signature fees, priority fee, the receipt's
+/// rent and, for a token payment, the rent for the recipient's token account.
 pub(super) fn cost(
     signatures: usize,
     units: u32,
@@ -216,7 +226,7 @@ const OPEN_TOKEN_ACCOUNT: [u8; 1] = [1];
 /// `TokenInstruction::TransferChecked`, which both token programs have.
 const TRANSFER_TOKEN: [u8; 1] = [12];
 
-/// The number that follows a tag, if nothing else does.
+/// Returns the `N` bytes after `tag`, or `None` unless `data` consists of exactly those two parts.
 fn number<const N: usize>(tag: &[u8], data: &[u8]) -> Option<[u8; N]> {
     data.strip_prefix(tag)?.try_into().ok()
 }
@@ -250,7 +260,7 @@ impl Pays {
         let account = |owner| token_account(owner, &program, &address);
         let source = account(&self.from)?;
         let destination = account(&self.to)?;
-        // Does nothing if the destination has its account.
+        // A no-op if the recipient's token account already exists.
         let open = Instruction {
             program: TOKEN_ACCOUNTS,
             accounts: vec![

@@ -1,6 +1,8 @@
-//! Addresses: 64 hexadecimal digits. Mixed case in their letters is a checksum, as wallets and starknet.js write it.
+//! Starknet addresses: parsing, checksums, and derivation from a secp256k1 public key.
 //!
-//! An address is that of an account contract, whose class depends on the network.
+//! An address is written as 64 hex digits. Mixed case is a checksum, in the format that wallets and
+//! starknet.js use. Every Starknet account is a contract, so our addresses depend on the account's
+//! contract class as well as on the key, and the class depends on the network.
 
 use super::hash::{Word, ZERO, halves, keccak, pedersen, word};
 use crate::{AddressError, KeyError, TransactionError, ethereum::with_checksum};
@@ -8,35 +10,39 @@ use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
 use starknet_types_core::felt::Felt;
 use strongroom_domain::{Address, Network};
 
-/// A part of every address, by which one key could have several. Each of our keys has one.
+/// The salt in the address derivation. It is fixed, so each key has exactly one address.
 pub(super) const SALT: Word = ZERO;
 
-/// The fewest digits that an address is read with, because some software leaves out zeros at the beginning.
+/// The minimum number of hex digits accepted. Below 64, because some software drops leading zeros.
 const MIN_DIGITS: usize = 60;
 
-/// The account contract that one key controls. Its address can be paid before the contract is there.
+/// The account contract that one key controls. Its address can receive funds before the contract is
+/// deployed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Account {
     pub(super) chain: Chain,
-    /// Compressed.
+    /// The compressed secp256k1 public key.
     pub(super) key: [u8; 33],
     pub(super) address: Word,
-    /// The key, as the contract's constructor takes it.
+    /// The constructor's calldata: the key's X and Y coordinates, each as two 128-bit halves.
     pub(super) constructor: Vec<Word>,
 }
 
 impl Account {
+    /// Derives the account of a compressed secp256k1 public key.
     pub(super) fn from_public_key(network: Network, key: &[u8]) -> Result<Self, KeyError> {
         let chain = Chain::for_network(network).map_err(|_| KeyError)?;
         let key: [u8; 33] = key.try_into().map_err(|_length| KeyError)?;
         let point = PublicKey::from_sec1_bytes(&key).map_err(|_| KeyError)?.to_encoded_point(false);
         let (coordinates, _) = point.as_bytes().get(1..).ok_or(KeyError)?.as_chunks::<32>();
         let constructor: Vec<Word> = coordinates.iter().flat_map(halves).collect();
-        // The address of a contract that no other contract deploys.
+        // The standard contract address formula. The deployer is 0, because the account deploys
+        // itself.
         let parts =
             [word(b"STARKNET_CONTRACT_ADDRESS"), ZERO, SALT, chain.class, pedersen(&constructor)];
         let address = pedersen(&parts);
-        // Starknet reduces larger hashes. Only one of 2^55 keys has one, so such a key is refused.
+        // Starknet reduces a hash that is out of range. Only one key in 2^55 has such a hash, so we
+        // reject the key instead.
         if is_address(&address) {
             Ok(Self { chain, key, address, constructor })
         } else {
@@ -45,12 +51,12 @@ impl Account {
     }
 }
 
-/// Whether contracts can have this address: it is below 2^251.
+/// Returns whether `word` is a valid contract address: nonzero and below 2^251.
 pub(super) fn is_address(word: &Word) -> bool {
     *word != ZERO && word.first().is_some_and(|first| *first < 8)
 }
 
-/// Reads an address, and verifies its checksum if it has one.
+/// Parses an address, and verifies its checksum if it is in mixed case.
 pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
     let digits = text.strip_prefix("0x").ok_or_else(refuse)?;
@@ -72,30 +78,34 @@ pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
     }
 }
 
-/// Writes an address with its checksum: a letter is in upper case if the same digit of the address's hash is 8 or more.
+/// Formats an address with its checksum: a letter is uppercase if the hex digit at the same
+/// position in the address's hash is 8 or more.
 pub fn encode(address: &Word) -> Result<Address, AddressError> {
     let significant: Vec<u8> = address.iter().copied().skip_while(|byte| *byte == 0).collect();
     with_checksum(address, &keccak(&significant))
 }
 
-/// The hash of `EthAccountUpgradeable` of OpenZeppelin's Contracts for Cairo 3.0.0. It verifies signatures of secp256k1.
+/// The class hash of `EthAccountUpgradeable` from OpenZeppelin Contracts for Cairo 3.0.0, an
+/// account that verifies secp256k1 signatures.
 const ACCOUNT_CLASS: Felt =
     Felt::from_hex_unwrap("0x000b5bcc16b8b0d86c24996e22206f6071bb8d7307837a02720f0ce2fa1b3d7c");
 
-/// The hash of `sandbox/src/regtest/starknet-account.cairo`, which has the same interface.
+/// The class hash of `sandbox/src/regtest/starknet-account.cairo`, a test account with the same
+/// interface.
 const TEST_ACCOUNT_CLASS: Felt =
     Felt::from_hex_unwrap("0x067d50d9767505b4e1c62d25d36c66af27f3aa7955d2734f3473c5b439d0a094");
 
+/// The parameters of one Starknet network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Chain {
-    /// Part of every signed message.
+    /// The chain ID, which every signature covers.
     pub(super) id: Word,
-    /// The hash of the account contract's class. An address is bound to it.
+    /// The class hash of the account contract. Changing it changes every address.
     pub(super) class: Word,
 }
 
 impl Chain {
-    /// Fails if `network` is not a Starknet network.
+    /// Returns the parameters of `network`, or an error if it is not a Starknet network.
     pub(super) fn for_network(network: Network) -> Result<Self, TransactionError> {
         if network.namespace() != "starknet" {
             return Err(TransactionError(format!("{network} is not a Starknet network")));

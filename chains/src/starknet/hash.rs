@@ -1,4 +1,7 @@
-//! Starknet's numbers, which are below 2^252, and its hashes.
+//! Starknet's field elements (felts, integers below 2^252) and hash functions.
+//!
+//! The rest of the `starknet` module handles felts as 32-byte [`Word`]s. Poseidon hashes
+//! transactions and messages, Pedersen derives addresses, and [`keccak`] computes selectors.
 
 use crate::ethereum::{keccak256, right_aligned};
 use starknet_types_core::{
@@ -6,12 +9,12 @@ use starknet_types_core::{
     hash::{Pedersen, Poseidon, StarkHash},
 };
 
-/// A number, big-endian.
+/// A felt as 32 big-endian bytes.
 pub type Word = [u8; 32];
 
 pub(super) const ZERO: Word = [0; 32];
 
-/// Reads at most 32 bytes as a number. Starknet does the same with short texts.
+/// Left-pads at most 32 bytes to a word. This is also how Cairo encodes short strings.
 pub(super) fn word(bytes: &[u8]) -> Word {
     right_aligned(bytes)
 }
@@ -20,12 +23,12 @@ pub(super) fn number(units: u128) -> Word {
     word(&units.to_be_bytes())
 }
 
-/// The last 128 bits.
+/// Returns the low 128 bits.
 pub(super) fn low(word: &Word) -> u128 {
     word.last_chunk().copied().map(u128::from_be_bytes).unwrap_or_default()
 }
 
-/// Splits a number of 256 bits as contracts take it: the lower half first.
+/// Splits a 256-bit integer into the two felts of a Cairo `u256`, low half first.
 pub(super) fn halves(word: &Word) -> [Word; 2] {
     let (high, low) = word.split_at(16);
     [self::word(low), self::word(high)]
@@ -44,7 +47,9 @@ fn hash<Hasher: StarkHash>(words: &[Word]) -> Word {
     Hasher::hash_array(&felts).to_bytes_be()
 }
 
-/// The last 250 bits of the Keccak-256. A contract's functions and events are identified by this hash of their name.
+/// Computes `starknet_keccak`: the low 250 bits of Keccak-256.
+///
+/// The selector of a contract's function or event is this hash of its name.
 pub fn keccak(text: &[u8]) -> Word {
     let mut hash = keccak256(text);
     let [first, ..] = &mut hash;

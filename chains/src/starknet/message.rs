@@ -1,6 +1,8 @@
-//! Signed messages, which show who controls an address. They are typed data (SNIP-12), which wallets show. Their hash
-//! contains the name of their type, so it is never that of a transaction, or of a permission for others to spend
-//! (SNIP-9).
+//! Message signing on Starknet, which proves control of an address, as in a proof of reserves.
+//!
+//! Messages are SNIP-12 typed data, which wallets can display. The hash commits to the name of the
+//! type, so a signature can never be replayed as a transaction or as an outside execution (SNIP-9),
+//! which would let a third party spend.
 
 use super::{
     Starknet, account,
@@ -16,6 +18,7 @@ use crate::{
 use serde_json::{Value, json};
 use strongroom_domain::{Address, Network};
 
+/// The `name` in the SNIP-12 domain separator.
 const DOMAIN: &str = "Strongroom";
 
 impl MessageScheme for Starknet {
@@ -46,6 +49,7 @@ impl MessageScheme for Starknet {
     }
 }
 
+/// Computes the SNIP-12 (revision 1) hash of [`typed_data`] for the account at `address`.
 fn hash(chain: &Chain, address: &Word, text: &str) -> Word {
     let domain = [
         keccak(
@@ -61,8 +65,9 @@ fn hash(chain: &Chain, address: &Word, text: &str) -> Word {
     poseidon(&[word(b"StarkNet Message"), poseidon(&domain), *address, poseidon(&statement)])
 }
 
-/// Writes a line as SNIP-12 hashes it: the number of its parts with 31 bytes, these parts, and the rest with its
-/// length. A word has room for 31 whole bytes, because it must be below the field's prime.
+/// Encodes a line as a SNIP-12 `string`: the number of full 31-byte chunks, the chunks, the
+/// remainder, and the remainder's length. A felt holds only 31 whole bytes, because it must be
+/// below the field's prime.
 fn encode_line(line: &str) -> Vec<Word> {
     let (parts, rest) = line.as_bytes().as_chunks::<31>();
     let length = |bytes: usize| word(&bytes.to_be_bytes());
@@ -71,8 +76,8 @@ fn encode_line(line: &str) -> Vec<Word> {
     [length(parts.len())].into_iter().chain(part_words).chain(end).collect()
 }
 
-/// The JSON that wallets show and sign. It lists the lines of the text, because most wallets can't show a text with
-/// several lines.
+/// Returns the typed data that wallets display and sign. The text is an array of lines, because
+/// most wallets can't display a multi-line string.
 fn typed_data(network: Network, text: &str) -> Value {
     let field = |name: &str, kind: &str| json!({ "name": name, "type": kind });
     let domain = ["name", "version", "chainId", "revision"].map(|name| field(name, "shortstring"));

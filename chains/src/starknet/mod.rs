@@ -1,9 +1,12 @@
-//! Starknet: payments of STRK and of ERC-20 tokens. Nothing here holds a private key or asks a node.
+//! The Starknet chain family: payments of STRK and ERC-20 tokens.
 //!
-//! All attempts of a transfer have the same account nonce, so at most one can take effect.
+//! The server plans and assembles transactions with this module, and signers decode them with it
+//! before they sign. It holds no private keys and does no I/O. All attempts (candidate
+//! transactions) of a transfer use the same account nonce, so at most one can take effect. Fees are
+//! in fri, the base unit of STRK.
 //!
-//! An account is a contract here. Ours verifies signatures of secp256k1, because no threshold protocol and no HSM
-//! supports Starknet's own curve.
+//! Every Starknet account is a contract. Ours verifies secp256k1 signatures, because neither our
+//! threshold protocols nor HSMs support the STARK curve. See `docs/decisions/0053-starknet.md`.
 
 mod address;
 mod hash;
@@ -31,7 +34,7 @@ use address::Account;
 use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::ConflictKey};
 use transaction::{Pays, Transaction};
 
-/// Starknet and its testnets.
+/// The [`ChainFamily`] of Starknet's mainnet and testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Starknet;
 
@@ -42,7 +45,8 @@ impl ChainFamily for Starknet {
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         let address = parse(network, text)?;
-        // The policy has no row for STRK by which `domain` could refuse its contract.
+        // `domain` rejects payments to the token contracts that the policy lists. STRK is not
+        // listed, so its contract is rejected here.
         if contract(network.native_asset(), &Tokens::default()) == Some(address) {
             return Err(AddressError::TokenContract);
         }
@@ -69,7 +73,7 @@ impl ChainFamily for Starknet {
         let network = context.active_wallet.network;
         let account = account(context.sender())?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
-        let too_much = || bad("payment and fee are above 2^128 fri");
+        let too_much = || bad("the amount plus the fee exceeds 2^128 fri");
         let cost = transaction.cost().ok_or_else(too_much)?;
         let mut payments = Vec::new();
         let mut strk_spent = cost;
@@ -118,6 +122,7 @@ impl ChainFamily for Starknet {
     }
 }
 
+/// Derives the account contract that pays.
 fn account(sender: Sender<'_>) -> Result<Account, TransactionError> {
     Account::from_public_key(sender.network, &sender.point()?).map_err(bad)
 }

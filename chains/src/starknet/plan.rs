@@ -1,6 +1,9 @@
-//! Plans the transactions of an account: its nonce, and what they may use and pay. All attempts of a transfer have the
-//! same nonce, so at most one can take effect. An account's first payment may cost twice as much, because the account
-//! must be deployed before it.
+//! Plans Starknet transactions for the server: chooses the nonce and the resource bounds (the
+//! maximum amount and price of each kind of gas).
+//!
+//! All attempts (candidate transactions) of a transfer use the same nonce, so at most one can take
+//! effect. An account's first payment can cost twice the usual fee, because the account contract
+//! must be deployed first. Prices are in fri, the base unit of STRK.
 
 use super::{
     Starknet, account, token,
@@ -15,30 +18,33 @@ use strongroom_domain::{
     Amount, Bytes, Intent, Network, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
-/// The last block's prices for a unit of each resource, in fri.
+/// The gas prices of the latest block, in fri per unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StarknetTxParams {
-    /// For messages to L1. Payments use none, but must allow the price.
+    /// The price of L1 gas, which pays for messages to L1. Payments use none, but their bounds must
+    /// still cover the price.
     pub l1_gas: u128,
-    /// For computation.
+    /// The price of L2 gas, which pays for computation.
     pub l2_gas: u128,
-    /// For publishing what changes.
+    /// The price of L1 data gas, which pays for publishing state diffs.
     pub l1_data_gas: u128,
 }
 
-/// More L2 gas than an account needs to deploy itself or to pay STRK: 51 million with the class of our
-/// tests, and half of it with OpenZeppelin's (docs/decisions/0053-starknet.md).
+/// An upper bound on the L2 gas that an account needs to deploy itself or to pay STRK. Our test
+/// class uses 51 million, and OpenZeppelin's half of that (`docs/decisions/0053-starknet.md`).
 const ACCOUNT_GAS: u64 = 60_000_000;
 
-/// More than a payment publishes, and an account's deployment, which has about 1 000 bytes.
+/// An upper bound on the L1 data gas of a payment or of an account deployment, which publishes
+/// about 1,000 bytes.
 const DATA_GAS: u64 = 2_000;
 
-/// The prices that are offered, in per cent of the last block's. Only the real price is paid, so the rest is room for
-/// rising prices.
+/// The maximum prices that a transaction offers, as a percentage of the latest block's. The network
+/// charges only the actual price, so the rest is headroom for rising prices.
 const OFFER_PERCENT: u128 = 200;
 
-/// A replacement must raise the price of L2 gas by this many per cent, or nodes keep the earlier transaction.
+/// The percentage by which a replacement must raise the L2 gas price. Otherwise nodes keep the
+/// earlier transaction.
 const MIN_INCREASE_PERCENT: u128 = 10;
 
 impl Planner for Starknet {
@@ -51,18 +57,18 @@ impl Planner for Starknet {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &StarknetTxParams = &tx_params.read()?;
         payer.check_balances(request, false)?;
-        // The node tries payments without checking a signature, so `ACCOUNT_GAS` is added for that below. A quarter
-        // more, because the contract's state can change before the payment arrives.
+        // Add 25%, because the contract's state can change before the payment executes. The
+        // simulation skips signature validation, so `ACCOUNT_GAS` is added for that below.
         let used = estimate.gas()?;
         let gas = used.saturating_add(used.div_ceil(4));
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let offer = Offer {
             tx_params,
             gas: ACCOUNT_GAS.saturating_add(gas),
-            // The ledger's nonces begin with 0 for the first payment. On the network, 0 is the account's deployment.
+            // The ledger numbers payments from 0, but on chain nonce 0 is the account's deployment.
             nonce: ledger_nonce
                 .checked_add(1)
-                .ok_or_else(|| bad("the account has no nonce left"))?,
+                .ok_or_else(|| bad("the account's nonce would overflow"))?,
             min_price: 0,
             max_fee: request.intent.max_fee,
         };
@@ -72,7 +78,7 @@ impl Planner for Starknet {
         Ok((planned, Spends::AccountNonce(ledger_nonce)))
     }
 
-    /// Plans an attempt with the same nonce as the earlier ones.
+    /// Plans a fee bump or a cancellation, with the same nonce as the earlier attempts.
     fn replace(
         &self,
         context: &WalletContext<'_>,
@@ -90,7 +96,7 @@ impl Planner for Starknet {
         let offer = Offer {
             tx_params,
             gas,
-            nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt"))?,
+            nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt to replace"))?,
             min_price: raised(prices.max().unwrap_or_default()),
             max_fee: stuck.max_fee,
         };
@@ -110,7 +116,8 @@ impl Planner for Starknet {
         Some(offered.iter().zip(block_prices).any(|(bound, price)| bound.price < price))
     }
 
-    /// A sweep may be the address's first payment, which comes with the deployment of its account.
+    /// Includes the cost of deploying the account, because a sweep can be an address's first
+    /// payment.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
         self.token_sweep_fee(tx_params)
     }
@@ -120,26 +127,30 @@ impl Planner for Starknet {
     }
 }
 
-/// The lowest price that replaces this one, rounded up.
+/// Returns the lowest L2 gas price that can replace a transaction at `price`, rounded up.
 fn raised(price: u128) -> u128 {
     price
         .saturating_add(price.saturating_mul(MIN_INCREASE_PERCENT).div_ceil(100))
         .max(price.saturating_add(1))
 }
 
-/// The resources that a transaction may use, and the prices that it may pay for them.
+/// The inputs from which one transaction's resource bounds are computed.
 struct Offer<'a> {
     tx_params: &'a StarknetTxParams,
-    /// L2 gas.
+    /// The maximum amount of L2 gas.
     gas: u64,
+    /// The on-chain nonce, which is the ledger's nonce plus 1.
     nonce: u64,
-    /// The lowest price of L2 gas.
+    /// The lowest acceptable L2 gas price. 0 unless the transaction replaces another.
     min_price: u128,
     max_fee: Amount,
 }
 
 impl Offer<'_> {
-    /// Twice the last block's prices, at least what a replacement needs, and at most what the max fee allows.
+    /// Computes the resource bounds at [`OFFER_PERCENT`] of the latest prices, raised to what a
+    /// replacement needs and capped by the max fee.
+    ///
+    /// Fails if the max fee doesn't cover the current prices or the replacement's minimum.
     fn bounds(&self) -> Result<Bounds, PlanError> {
         // Nonce 0 is the account's deployment, so its first payment has nonce 1.
         let is_first = self.nonce == 1;
@@ -165,7 +176,7 @@ impl Offer<'_> {
             .ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))
     }
 
-    /// Plans a transaction that makes this payment, or a cancellation if there is none.
+    /// Builds the transaction that pays the intent in `paid`, or a cancellation if that is `None`.
     fn plan(
         &self,
         sender: Sender<'_>,
@@ -174,7 +185,7 @@ impl Offer<'_> {
         let bounds = self.bounds()?;
         let account = account(sender).map_err(PlanError::impossible)?;
         let draft = Transaction { nonce: self.nonce, bounds, pays: None };
-        let fee = draft.cost().ok_or_else(|| PlanError::impossible("a fee above 2^128 fri"))?;
+        let fee = draft.cost().ok_or_else(|| PlanError::impossible("the fee exceeds 2^128 fri"))?;
         let pays = paid.map(|(intent, tokens)| {
             let asset = intent.asset;
             let to = intent.destination.clone();
@@ -186,6 +197,8 @@ impl Offer<'_> {
     }
 }
 
+/// Returns resource bounds for `gas` units of L2 gas at `percent` of the latest prices, or `None`
+/// on overflow.
 fn bounds(tx_params: &StarknetTxParams, gas: u64, percent: u128) -> Option<Bounds> {
     let bound_at = |max_amount, price: u128| {
         Some(Bound { max_amount, price: price.checked_mul(percent)?.checked_div(100)? })

@@ -1,4 +1,9 @@
-//! Signed transactions: the account's key, its signatures and the transaction. Nodes take them as JSON.
+//! Converts signed Starknet transactions to the JSON that nodes accept over RPC.
+//!
+//! Strongroom stores a signed transaction in a format of its own: the compressed public key (33
+//! bytes), the number of signatures (1 byte), the signatures (65 bytes each), and the unsigned
+//! transaction. An account's first payment has three signatures, because it comes with an
+//! [`AccountDeployment`]. Every other transaction has one.
 
 use super::{
     address::{Account, SALT},
@@ -10,10 +15,10 @@ use crate::Payment;
 use serde_json::{Value, json};
 use strongroom_domain::{Address, Network, Tokens};
 
-/// *r*, *s*, and the byte that says which of two keys made them.
+/// A recoverable ECDSA signature: *r*, *s* and the recovery byte *v*.
 type Signature = [u8; 65];
 
-/// Splits a signed transaction into the key, the signatures and the unsigned transaction.
+/// Splits a signed transaction into the public key, the signatures and the unsigned transaction.
 pub(super) fn split(raw: &[u8]) -> Option<(&[u8; 33], &[Signature], &[u8])> {
     let (key, rest) = raw.split_first_chunk()?;
     let (count, rest) = rest.split_first()?;
@@ -22,24 +27,30 @@ pub(super) fn split(raw: &[u8]) -> Option<(&[u8; 33], &[Signature], &[u8])> {
     Some((key, signatures, unsigned))
 }
 
-/// The JSON that a node gets for a signed transaction.
+/// The RPC objects to broadcast for one signed transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Submission {
+    /// The address of the paying account.
     pub from: Word,
-    /// `None` unless this is the account's first payment.
+    /// What must be broadcast before `payment`. `None` unless this is the account's first payment.
     pub first: Option<AccountDeployment>,
+    /// The `INVOKE` transaction that makes the payment, or cancels it.
     pub payment: Value,
 }
 
-/// An account must be deployed before its first payment.
+/// The two alternative transactions with nonce 0, one of which must precede an account's first
+/// payment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AccountDeployment {
+    /// The `DEPLOY_ACCOUNT` transaction.
     pub deployment: Value,
-    /// Replaces the deployment if somebody else has deployed the account.
+    /// An empty `INVOKE` that only consumes nonce 0. Broadcast instead of `deployment` if a third
+    /// party has already deployed the account.
     pub instead: Value,
 }
 
-/// Reads a signed transaction of ours.
+/// Converts a signed transaction to RPC objects. Returns `None` if `raw` is not in Strongroom's
+/// format. Does not verify the signatures.
 pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
     let (key, signatures, unsigned) = split(raw)?;
     let account = Account::from_public_key(network, key).ok()?;
@@ -60,17 +71,20 @@ pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
     Some(Submission { from: account.address, first, payment })
 }
 
-/// A payment without a signature, for which a node estimates the gas. `None` if the policy has no such token.
+/// Builds an unsigned `INVOKE` for a node to simulate, which yields the payment's gas estimate.
+///
+/// Returns `None` if the policy doesn't list the token or an address is invalid.
 pub fn trial(from: &Address, payment: &Payment, tokens: &Tokens, nonce: u64) -> Option<Value> {
     let network = payment.asset.network();
     let from = super::parse(network, from.as_str()).ok()?;
     let pays = token::pays(payment, tokens).ok()?;
-    // More L2 gas than any payment uses. It costs nothing, because nobody pays for a trial.
+    // More L2 gas than any payment uses. The price is 0, because a simulation is not charged.
     let bounds =
         [Bound::default(), Bound { max_amount: 1_000_000_000, price: 0 }, Bound::default()];
     Some(invocation(&from, &Transaction { nonce, bounds, pays: Some(pays) }, None))
 }
 
+/// Builds the RPC object of an `INVOKE` transaction.
 fn invocation(from: &Word, transaction: &Transaction, signature: Option<&Signature>) -> Value {
     let fields = json!({
         "type": "INVOKE",
@@ -81,6 +95,7 @@ fn invocation(from: &Word, transaction: &Transaction, signature: Option<&Signatu
     with_common_fields(fields, &transaction.bounds, transaction.nonce, signature)
 }
 
+/// Builds the RPC object of a `DEPLOY_ACCOUNT` transaction.
 fn deployment(account: &Account, bounds: &Bounds, signature: &Signature) -> Value {
     let fields = json!({
         "type": "DEPLOY_ACCOUNT",
@@ -91,6 +106,7 @@ fn deployment(account: &Account, bounds: &Bounds, signature: &Signature) -> Valu
     with_common_fields(fields, bounds, 0, Some(signature))
 }
 
+/// Adds the fields that all version 3 transactions share.
 fn with_common_fields(
     mut fields: Value,
     bounds: &Bounds,
@@ -115,11 +131,11 @@ fn with_common_fields(
     fields
 }
 
-/// Writes a signature as the account contract takes it: *r* and *s* in two parts each, and the parity, which older
-/// versions need.
+/// Encodes a signature for the account contract: *r* and *s* as two felts each, then the Y parity,
+/// which older versions of the contract require.
 fn in_words(signature: &Signature) -> Vec<Word> {
     let (numbers, parity) = signature.as_chunks::<32>();
-    // The byte is 27 for an even Y coordinate of the nonce point, and 28 for an odd one.
+    // *v* is 27 if the nonce point's Y coordinate is even, and 28 if it is odd.
     let is_odd = parity == [28];
     numbers.iter().flat_map(halves).chain([number(is_odd.into())]).collect()
 }
@@ -128,7 +144,7 @@ fn felts(words: &[Word]) -> Vec<String> {
     words.iter().map(felt).collect()
 }
 
-/// Writes a number without zeros at the beginning, as nodes require.
+/// Formats a felt as `0x`-prefixed hex without leading zeros, as nodes require.
 pub fn felt(word: &Word) -> String {
     let digits = hex::encode(word);
     let digits = digits.trim_start_matches('0');

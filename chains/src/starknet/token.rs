@@ -1,4 +1,7 @@
-//! Tokens of Starknet: `erc20:<contract>`. STRK has a contract too, and needs no row in the policy.
+//! Maps between Strongroom's assets and ERC-20 contracts on Starknet.
+//!
+//! The policy lists the admitted tokens by IDs of the form `erc20:<contract>`. STRK is an ERC-20
+//! contract too, but as the native asset it is built in and has no policy entry.
 
 use super::{address, hash::Word, transaction::Pays};
 use crate::{AddressError, Payment, TransactionError, family::bad};
@@ -7,11 +10,12 @@ use strongroom_domain::{Asset, Network, Token, TokenId, Tokens};
 
 const STANDARD: &str = "erc20";
 
-/// The contract of STRK, on every network.
+/// The address of the STRK contract, which is the same on every network.
 const STRK: Felt =
     Felt::from_hex_unwrap("0x04718f5a0fc34cc1af16a1cdee98ffb20c31f5cd61d6ab07201858f4287c938d");
 
-/// Checks that wallets can hold such a token, and spells its contract as the log does.
+/// Checks that `id` is an ERC-20 token other than STRK, and returns it with the contract address in
+/// canonical form.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     let refuse = |actual: String, expected: &str| {
         Err(AddressError::TokenStandard { network, actual, expected: expected.to_owned() })
@@ -21,12 +25,13 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
     }
     let contract = address::parse(network, id.contract().as_str())?;
     if contract == STRK.to_bytes_be() {
-        return refuse(id.to_string(), "another contract, because wallets have STRK without a row");
+        return refuse(id.to_string(), "another contract, because STRK needs no entry in the policy");
     }
     Ok(id.clone().with_contract(address::encode(&contract)?))
 }
 
-/// The contract of an asset. `None` if the policy doesn't have it as a token of Starknet.
+/// Returns the contract of `asset`, or `None` if it is neither STRK nor a Starknet token in the
+/// policy.
 pub fn contract(asset: Asset, tokens: &Tokens) -> Option<Word> {
     if asset.is_native() {
         return Some(STRK.to_bytes_be());
@@ -39,7 +44,7 @@ fn contract_of(network: Network, token: &Token) -> Option<Word> {
     (token.id.standard() == STANDARD).then_some(contract)
 }
 
-/// The asset that a contract moves, if it is STRK or the policy has it.
+/// Returns the asset of a token contract, or `None` if it is neither STRK nor in the policy.
 pub fn asset_of(tokens: &Tokens, network: Network, contract: &Word) -> Option<Asset> {
     if *contract == STRK.to_bytes_be() {
         return Some(network.native_asset());
@@ -50,7 +55,7 @@ pub fn asset_of(tokens: &Tokens, network: Network, contract: &Word) -> Option<As
         .map(|(asset, _)| asset)
 }
 
-/// The call of a token's contract that makes a payment.
+/// Converts a payment to the `transfer` call that makes it.
 pub(super) fn pays(payment: &Payment, tokens: &Tokens) -> Result<Pays, TransactionError> {
     let unknown = || bad(format!("the policy has no token {}", payment.asset));
     let token = contract(payment.asset, tokens).ok_or_else(unknown)?;

@@ -1,8 +1,12 @@
-//! The only transactions that we sign: one call of a token's `transfer`, or no call at all. STRK is a token too.
-//! Nothing else has a form here, such as a second call, or an upgrade of the account. Version 3, SNIP-8.
+//! Encoding, strict parsing and hashing of unsigned Starknet transactions (version 3, SNIP-8).
 //!
-//! An account must be deployed before it can pay. So the first payment of each address comes with the transactions that
-//! do this, and only the payment counts as a nonce of the ledger.
+//! We sign only two kinds of `INVOKE`: a single call to a token's `transfer` (STRK is a token too),
+//! and a cancellation, which makes no call. Anything else, such as a second call or an account
+//! upgrade, can't be represented, so signers reject it.
+//!
+//! An account must be deployed before it can pay, so an address's first payment is signed together
+//! with the deployment, which uses nonce 0. The *ledger nonce* counts only payments, and is
+//! therefore the on-chain nonce minus 1.
 
 use super::{
     address::{Account, SALT, is_address},
@@ -13,27 +17,31 @@ use strongroom_domain::Amount;
 
 const VERSION: u128 = 3;
 
-/// The amount of a resource that a transaction may use, and the highest price that it pays for a unit, in fri.
+/// A resource bound: the maximum amount of one kind of gas, and the maximum price per unit in fri.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Bound {
     pub(super) max_amount: u64,
     pub(super) price: u128,
 }
 
-/// L1 gas, L2 gas and L1 data gas.
+/// The bounds for L1 gas, L2 gas and L1 data gas, in that order.
 pub(super) type Bounds = [Bound; 3];
 
+/// The resources' names in the transaction hash, in the order of [`Bounds`].
 const RESOURCES: [&[u8]; 3] = [b"L1_GAS", b"L2_GAS", b"L1_DATA"];
 
+/// An unsigned `INVOKE` transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
-    /// At least 1, because the account's deployment has number 0.
+    /// The on-chain nonce. At least 1 for a payment or a cancellation, because the deployment uses
+    /// 0.
     pub(super) nonce: u64,
     pub(super) bounds: Bounds,
-    /// `None` for a cancellation, which calls nothing.
+    /// The payment, or `None` for a cancellation, which makes no call.
     pub(super) pays: Option<Pays>,
 }
 
+/// A call to an ERC-20 contract's `transfer`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Pays {
     /// The token's contract.
@@ -44,7 +52,7 @@ pub(super) struct Pays {
 }
 
 impl Bound {
-    /// Writes the resource's name, the amount in 64 bits and the price in 128 bits.
+    /// Packs the resource's name, the 64-bit amount and the 128-bit price into one word.
     fn encode(self, name: &[u8]) -> Word {
         word(&[name, &self.max_amount.to_be_bytes(), &self.price.to_be_bytes()].concat())
     }
@@ -56,24 +64,27 @@ impl Bound {
     }
 }
 
-/// The tip, which is 0, and the bounds.
+/// Returns the fee fields of the transaction hash: the tip (always 0) and the resource bounds.
 fn fees(bounds: &Bounds) -> Vec<Word> {
     let bounds = bounds.iter().zip(RESOURCES).map(|(bound, name)| bound.encode(name));
     [ZERO].into_iter().chain(bounds).collect()
 }
 
 impl Transaction {
-    /// Reads a transaction of this account. Refuses everything that [`Self::encode`] wouldn't have written.
+    /// Parses a transaction of `account`. Rejects any bytes that [`Self::encode`] would not
+    /// produce.
     pub(super) fn parse(account: &Account, bytes: &[u8]) -> Result<Self, TransactionError> {
         let (words, _) = bytes.as_chunks::<32>();
         Self::read(words).filter(|read| read.encode(account) == bytes).ok_or_else(|| {
-            bad("expected one call of a token's `transfer` by this wallet's account, on its network and \
-                 in the form that Strongroom writes")
+            bad("expected one call to a token's `transfer` from this wallet's account, on its \
+            network and in Strongroom's canonical encoding")
         })
     }
 
+    /// Extracts the variable fields and ignores the rest, which [`Self::parse`] checks by
+    /// re-encoding.
     fn read(words: &[Word]) -> Option<Self> {
-        // In the order of `encode`.
+        // The fields are in the order that `encode` writes them.
         let [_, _, _, _, l1, l2, data, _, nonce, _, calls @ ..] = words else { return None };
         let pays = match calls {
             [_] => None,
@@ -87,7 +98,8 @@ impl Transaction {
         (nonce > 0).then_some(Self { nonce, bounds, pays })
     }
 
-    /// Writes what the transaction's hash covers, in the same order, without the two lists that are always empty.
+    /// Encodes the fields that the transaction hash covers, in the same order. Omits the paymaster
+    /// data and the account deployment data, which are always empty.
     pub(super) fn encode(&self, account: &Account) -> Vec<u8> {
         let begin = [word(b"invoke"), number(VERSION), account.address];
         let end = [account.chain.id, number(self.nonce.into()), ZERO];
@@ -96,22 +108,24 @@ impl Transaction {
         words.concat()
     }
 
-    /// The number of calls, and for each call the contract, its function, the number of arguments, and the arguments. An
-    /// amount is two arguments, of which the higher one is 0 here.
+    /// Returns the calldata: the number of calls, then each call's contract, selector, argument
+    /// count and arguments. The amount is a `u256`, so it takes two arguments, and the high half is
+    /// always 0.
     pub(super) fn calls(&self) -> Vec<Word> {
         let Some(Pays { token, to, amount }) = self.pays else { return vec![ZERO] };
         let amount = number(amount.units());
         vec![number(1), token, keccak(b"transfer"), number(3), to, amount, ZERO]
     }
 
-    /// The hash that the account's key signs, which is also the transaction's id.
+    /// Returns the transaction hash, which the account's key signs and which is also the
+    /// transaction's ID.
     pub(super) fn hash(&self, account: &Account) -> Word {
-        // Another transaction deploys the account, so the list `account_deployment_data` is empty in this one.
+        // `account_deployment_data` is empty, because a separate transaction deploys the account.
         let more = [poseidon(&[]), poseidon(&self.calls())];
         hash(account, &self.bounds, b"invoke", self.nonce, &more)
     }
 
-    /// The ledger's nonce. It begins at 0 with the first payment.
+    /// Returns the nonce as the ledger counts it, from 0 for the first payment.
     pub(super) const fn ledger_nonce(&self) -> u64 {
         self.nonce.saturating_sub(1)
     }
@@ -121,19 +135,21 @@ impl Transaction {
         l2_gas
     }
 
-    /// Whether it is the account's first payment.
+    /// Returns whether this is the account's first payment.
     pub(super) const fn is_first(&self) -> bool {
         self.nonce == 1
     }
 
-    /// Uses up nonce 0 and calls nothing. Needed if a stranger has deployed the account, which anybody can do.
+    /// Returns a transaction that consumes nonce 0 and makes no call. Deployment is permissionless,
+    /// so this is needed if a third party has deployed the account first.
     pub(super) const fn instead_of_deployment(&self) -> Self {
         Self { nonce: 0, bounds: self.bounds, pays: None }
     }
 
-    /// The hashes that the account's key signs. The first payment comes with the account's deployment, and with a
-    /// transaction that replaces it if somebody else has deployed the account. At most one of these two can take effect,
-    /// because both have nonce 0.
+    /// Returns the hashes that the account's key must sign, starting with this transaction's own.
+    ///
+    /// A first payment adds two: the account's deployment and [`Self::instead_of_deployment`]. Both
+    /// use nonce 0, so at most one of them can take effect.
     pub(super) fn messages(&self, account: &Account) -> Vec<Word> {
         let mut messages = vec![self.hash(account)];
         if self.is_first() {
@@ -144,36 +160,39 @@ impl Transaction {
         messages
     }
 
-    /// The most that the network takes, including the account's deployment if it must come first. `None` on overflow.
+    /// Returns the maximum fee in fri, including the deployment for a first payment, or `None` on
+    /// overflow.
     pub(super) fn cost(&self) -> Option<Amount> {
         cost(&self.bounds, self.is_first())
     }
 }
 
-/// The bounds in an unsigned transaction.
+/// Extracts the resource bounds from an unsigned transaction, without validating the rest.
 pub(super) fn bounds(unsigned: &[u8]) -> Option<Bounds> {
     let (words, _) = unsigned.as_chunks::<32>();
     Transaction::read(words).map(|read| read.bounds)
 }
 
+/// Returns the maximum fee that `bounds` allow, in fri, or `None` on overflow.
 pub(super) fn cost(bounds: &Bounds, is_first: bool) -> Option<Amount> {
     let each = |bound: &Bound| u128::from(bound.max_amount).checked_mul(bound.price);
     let fee = bounds.iter().try_fold(0_u128, |sum, bound| sum.checked_add(each(bound)?))?;
-    // The deployment before the first payment has the same bounds.
+    // The deployment that precedes a first payment has the same bounds, which doubles the cost.
     fee.checked_mul(if is_first { 2 } else { 1 }).map(Amount::new)
 }
 
+/// Computes a version 3 transaction hash. `more` holds the fields that are specific to `kind`.
 fn hash(account: &Account, bounds: &Bounds, kind: &[u8], nonce: u64, more: &[Word]) -> Word {
     let fields = [
         word(kind),
         number(VERSION),
         account.address,
         poseidon(&fees(bounds)),
-        // Nobody else pays the fee, so the list of the paymaster's data is empty.
+        // The paymaster data is empty, because the account pays its own fee.
         poseidon(&[]),
         account.chain.id,
         number(nonce.into()),
-        // All data is published on L1.
+        // The data availability modes: L1 for both the nonce and the fee.
         ZERO,
     ];
     poseidon(&[fields.as_slice(), more].concat())

@@ -1,5 +1,8 @@
-//! Combines the partial signatures of threshold ECDSA (DKLs23, phase 4): *s* = Σ*w* / Σ*u*. Both sums contain a random
-//! factor, which hides the nonce. The division removes it.
+//! The last step of threshold ECDSA (DKLs23, phase 4): combines the signers' partial signatures.
+//!
+//! The signature is *s* = Σ*w* / Σ*u*. Both sums contain a random mask that hides the nonce, and
+//! the division cancels it. This step needs no secrets, so the server runs it, through
+//! [`super::combine`].
 
 #![allow(clippy::arithmetic_side_effects, reason = "arithmetic in the field can't overflow")]
 
@@ -8,17 +11,19 @@ use k256::{Scalar, ecdsa::Signature, elliptic_curve::PrimeField as _};
 use super::{ByParticipant, CombineError, SigningPayload};
 use crate::{DevicePublicKey, frost::GroupKey};
 
-/// The length of a partial signature: *x* ‖ *u* ‖ *w*, where *x* is the nonce point's X coordinate.
+/// The length of a partial ECDSA signature: *x* ‖ *u* ‖ *w*, 32 bytes each, where *x* is the nonce
+/// point's X coordinate.
 pub const PARTIAL_SIGNATURE_BYTES: usize = 96;
 
-/// Combines the partial signatures for each payload. If one is invalid, so is the result, and nobody can tell who
-/// sent it.
+/// Combines the last round's partial signatures into one verified, low-*s* signature per payload.
+///
+/// A well-formed but wrong partial signature invalidates the result without identifying its sender.
 pub(super) fn combine(
     public_key: &[u8],
     payloads: &[SigningPayload],
     rounds: &[ByParticipant<Vec<u8>>],
 ) -> Result<Vec<[u8; 64]>, CombineError> {
-    let Some(last) = rounds.last() else { return Err(invalid("no round took place")) };
+    let Some(last) = rounds.last() else { return Err(invalid("the session has no rounds")) };
     // For each payload: *x*, the sum of *u* and the sum of *w*.
     let mut sums = vec![(None, Scalar::ZERO, Scalar::ZERO); payloads.len()];
     for (participant, bytes) in last {
@@ -48,7 +53,7 @@ pub(super) fn combine(
         };
         let signature = Signature::from_scalars(x, (w * inverse).to_bytes())
             .map_err(|_zero| invalid("`r` or `s` is zero"))?;
-        // Of the two values of *s* that verify, only the lower one is valid here.
+        // Both *s* and its negation verify, but we accept only the low one.
         let signature = signature.normalize_s().unwrap_or(signature);
         let signature: [u8; 64] = signature.to_bytes().into();
         if !verifies(public_key, payload, &signature)? {
@@ -67,6 +72,8 @@ fn scalar(bytes: &[u8; 32]) -> Option<Scalar> {
     Scalar::from_repr((*bytes).into()).into()
 }
 
+/// Verifies `signature` under the child key at the payload's path, or under the key itself if it
+/// has no path.
 fn verifies(
     public_key: &[u8],
     payload: &SigningPayload,

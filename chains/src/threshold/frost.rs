@@ -1,6 +1,9 @@
-//! The public half of FROST (RFC 9591) for any ciphersuite: derives child keys, combines partial
-//! signatures and verifies the result. The suites differ only in their child keys and in Taproot's
-//! tweak.
+//! The public operations of FROST (RFC 9591), generic over the ciphersuite: derives child keys,
+//! aggregates partial signatures and verifies the result.
+//!
+//! Nothing here handles a secret, so the server and the signers share this code. A *public key
+//! package* holds a key's group public key, its threshold and each participant's verifying share.
+//! The suites differ only in how they derive child keys, and in Taproot's tweak.
 
 #![allow(clippy::arithmetic_side_effects, reason = "arithmetic on the curve can't overflow")]
 
@@ -17,25 +20,29 @@ use frost_core::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The ciphersuite for BIP 340 Schnorr signatures on secp256k1.
 pub type Taproot = frost_secp256k1_tr::Secp256K1Sha256TR;
+/// The FROST(Ed25519, SHA-512) ciphersuite of RFC 9591.
 pub type Ed25519 = frost_ed25519::Ed25519Sha512;
+/// An element of the scalar field of ciphersuite `C`.
 pub type Scalar<C> = <<<C as Ciphersuite>::Group as Group>::Field as Field>::Scalar;
 
-/// More participants than any key has. Limits the search for them in a public key package.
+/// An upper bound on participant numbers. It limits the search for them in a public key package.
 const MAX_PARTICIPANTS: u16 = 32;
 
+/// A FROST ciphersuite, extended with child key derivation and independent verification.
 pub trait Suite: Ciphersuite {
-    /// The public scalar that turns the key and its shares into those of the child at `path`, by
-    /// addition. `None` if the key itself signs.
+    /// Returns the public scalar to add to the key and to each share to derive the child at `path`,
+    /// or `None` if the key itself signs.
     fn child_offset(
         public_key: &[u8],
         path: Option<KeyPath>,
     ) -> Result<Option<Scalar<Self>>, CombineError>;
-    /// Applies the tweak that the network expects.
+    /// Applies the key tweak that the network expects. The default is none.
     fn tweak(package: PublicKeyPackage<Self>) -> PublicKeyPackage<Self> {
         package
     }
-    /// Verifies a signature with another library than the one that made it.
+    /// Verifies a signature with a library other than the one that produced it.
     fn verifies(public_key: &[u8], payload: &SigningPayload, signature: &[u8; 64]) -> bool;
 }
 
@@ -45,7 +52,7 @@ impl Suite for Taproot {
         path: Option<KeyPath>,
     ) -> Result<Option<Scalar<Self>>, CombineError> {
         let Some(path) = path else {
-            return Err(CombineError::Unsignable("a Taproot key signs only with its children"));
+            return Err(CombineError::Unsignable("a Taproot key requires a derivation path to sign"));
         };
         let child = GroupKey::from_bytes(public_key).and_then(|key| key.child(path));
         let offset = child.map_err(corrupt)?.offset();
@@ -53,7 +60,7 @@ impl Suite for Taproot {
         offset.map(Some).map_err(corrupt)
     }
 
-    /// BIP 341: an output commits to an empty script tree.
+    /// Applies the BIP 341 tweak for an output without a script tree.
     fn tweak(package: PublicKeyPackage<Self>) -> PublicKeyPackage<Self> {
         frost_secp256k1_tr::keys::Tweak::tweak(package, None::<&[u8]>)
     }
@@ -92,12 +99,19 @@ fn malformed(participant: u16, what: &str) -> CombineError {
     CombineError::Culprit { participant, reason: format!("it sent malformed {what}") }
 }
 
+/// Converts a participant's number to its FROST identifier. Fails for 0, because numbers start at
+/// 1.
 pub fn identifier<C: Ciphersuite>(participant: u16) -> Result<Identifier<C>, CombineError> {
     let zero = |_zero| CombineError::Unsignable("participants are numbered from 1");
     Identifier::try_from(participant).map_err(zero)
 }
 
-/// Reads a public key package from the log. Refuses a second encoding.
+/// Parses a public key package as stored in the event log.
+///
+/// # Errors
+///
+/// [`CombineError::Key`] if the encoding is not canonical, the threshold is not between 2 and the
+/// number of shares, or a share belongs to no valid participant number.
 pub fn read_package<C: Ciphersuite>(bytes: &[u8]) -> Result<PublicKeyPackage<C>, CombineError> {
     let package = PublicKeyPackage::<C>::deserialize(bytes).map_err(corrupt)?;
     let numbered_shares = participants(&package).len();
@@ -112,7 +126,8 @@ pub fn read_package<C: Ciphersuite>(bytes: &[u8]) -> Result<PublicKeyPackage<C>,
     }
 }
 
-/// The participants that hold a share. Their numbers have gaps after a participant has left the key.
+/// Returns the numbers of the participants that hold a share. They have gaps once a reshare has
+/// removed a participant.
 pub fn participants<C: Ciphersuite>(package: &PublicKeyPackage<C>) -> BTreeSet<u16> {
     let has_share = |participant: &u16| {
         identifier(*participant).is_ok_and(|id| package.verifying_shares().contains_key(&id))
@@ -120,7 +135,7 @@ pub fn participants<C: Ciphersuite>(package: &PublicKeyPackage<C>) -> BTreeSet<u
     (1..=MAX_PARTICIPANTS).filter(has_share).collect()
 }
 
-/// The public point of a participant's share.
+/// Returns the public point of a participant's share. Fails if the participant holds no share.
 pub fn verifying_share<C: Ciphersuite>(
     package: &PublicKeyPackage<C>,
     participant: u16,
@@ -129,7 +144,8 @@ pub fn verifying_share<C: Ciphersuite>(
     share.copied().ok_or(CombineError::Unsignable("one of the signers has no share of the key"))
 }
 
-/// Derives the public key package of the child key at `path`, with the shares of `signers` alone.
+/// Derives the public key package of the child key at `path`, keeping only the verifying shares of
+/// `signers`.
 pub fn child_package<C: Suite>(
     package: &PublicKeyPackage<C>,
     path: Option<KeyPath>,
@@ -145,7 +161,7 @@ pub fn child_package<C: Suite>(
     };
     let offset = C::Group::generator() * offset;
     let add_offset = |point: &[u8]| {
-        let point = point.try_into().map_err(|_length| corrupt("a point has another length"))?;
+        let point = point.try_into().map_err(|_length| corrupt("a point has the wrong length"))?;
         let child_point = C::Group::deserialize(&point).map_err(corrupt)? + offset;
         C::Group::serialize(&child_point).map_err(corrupt)
     };
@@ -157,7 +173,12 @@ pub fn child_package<C: Suite>(
     Ok(PublicKeyPackage::new(shares, key, package.min_signers()))
 }
 
-/// Returns each payload's message with the commitments of all signers.
+/// Builds one signing package per payload from the signers' round 1 messages, each of which is a
+/// list (see [`encode_list`]) of one commitment per payload.
+///
+/// # Errors
+///
+/// [`CombineError::Culprit`] if a signer's commitments are malformed.
 pub fn signing_packages<C: Ciphersuite>(
     commitments: &ByParticipant<Vec<u8>>,
     payloads: &[SigningPayload],
@@ -175,14 +196,15 @@ pub fn signing_packages<C: Ciphersuite>(
     Ok(packages.map(|(signers, payload)| SigningPackage::new(signers, &payload.message)).collect())
 }
 
-/// Combines the partial signatures for each payload. The error names a signer that sent an invalid one.
+/// Aggregates the partial signatures into one verified signature per payload. If a partial
+/// signature is invalid, the error identifies its sender.
 pub(super) fn combine<C: Suite>(
     public: PublicKey<'_>,
     payloads: &[SigningPayload],
     rounds: &[ByParticipant<Vec<u8>>],
 ) -> Result<Vec<[u8; 64]>, CombineError> {
     let [commitments, partial_signatures] = rounds else {
-        return Err(CombineError::Invalid("a session has two rounds".to_owned()));
+        return Err(CombineError::Invalid("a FROST session must have two rounds".to_owned()));
     };
     let package = read_package::<C>(public.package)?;
     if !commitments.keys().eq(partial_signatures.keys()) {
@@ -217,7 +239,8 @@ pub(super) fn combine<C: Suite>(
     Ok(signatures)
 }
 
-/// Converts an error of frost-core, which may name the participant at fault.
+/// Converts a `frost-core` error to [`CombineError::Culprit`] if it blames one of `participants`,
+/// and to [`CombineError::Invalid`] otherwise.
 pub fn explain<C: Ciphersuite>(
     participants: &BTreeSet<u16>,
     error: &frost_core::Error<C>,
@@ -232,7 +255,7 @@ pub fn explain<C: Ciphersuite>(
     }
 }
 
-/// Writes each byte string after its length (u32, big-endian).
+/// Encodes a list of byte strings, each prefixed with its length as a big-endian `u32`.
 pub fn encode_list(items: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for item in items {
@@ -242,7 +265,7 @@ pub fn encode_list(items: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// Reads what [`encode_list`] wrote.
+/// Decodes the output of [`encode_list`]. Returns `None` if it is truncated.
 pub fn decode_list(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     let mut items = Vec::new();
     while !bytes.is_empty() {

@@ -1,5 +1,8 @@
-//! The public half of threshold keys: combines the partial signatures of a signing session. The
-//! server has no key share and no nonce.
+//! Combines the partial signatures of a threshold (MPC) signing session: FROST or DKLs23 ECDSA.
+//!
+//! In a session, the *participants* (signers that hold a share of the key) exchange messages in
+//! rounds, which the server relays. After the last round, the server calls [`combine`]. That uses
+//! only public data: the server never sees a key share or a nonce.
 
 mod ecdsa;
 pub mod frost;
@@ -16,55 +19,64 @@ use crate::frost::KeyPath;
 
 pub use ecdsa::PARTIAL_SIGNATURE_BYTES;
 
-/// Participants are numbered from 1.
+/// One value per participant, keyed by the participant's number. Numbers start at 1.
 pub type ByParticipant<T> = BTreeMap<u16, T>;
 
-/// The maximum number of hashes that two signers sign together with a threshold ECDSA key. For each
-/// hash they exchange 55 kB, and a message between server and signer has at most 16 MiB, in hex.
+/// The maximum number of hashes in one threshold ECDSA session between two signers.
+///
+/// They exchange 55 kB per hash, and a message between the server and a signer is hex-encoded and
+/// limited to 16 MiB.
 pub const MAX_ECDSA_HASHES: usize = 140;
 
 /// A message to sign, and the child key that must sign it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SigningPayload {
-    /// `None` if the key itself signs.
+    /// The child key's derivation path, or `None` if the key itself signs.
     pub path: Option<KeyPath>,
-    /// A hash of 32 bytes for Taproot and ECDSA.
+    /// The bytes to sign. For Taproot and ECDSA, a 32-byte hash.
     pub message: Vec<u8>,
 }
 
 impl SigningPayload {
-    /// The hash that the child key at `path` signs.
+    /// Creates a payload in which the child key at `path` signs `hash`.
     pub fn from_hash(path: Option<AddressPath>, hash: [u8; 32]) -> Self {
         Self { path: path.map(KeyPath::from), message: hash.to_vec() }
     }
 
-    /// `None` unless the message has 32 bytes.
+    /// Returns the message as a hash, or `None` if it is not 32 bytes long.
     pub fn hash(&self) -> Option<[u8; 32]> {
         self.message.as_slice().try_into().ok()
     }
 }
 
-/// Why no signature resulted.
+/// Why a signing session produced no signature.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CombineError {
-    /// A participant sent something malformed or provably wrong.
+    /// A participant sent a malformed or provably invalid message.
     #[error("participant {participant}: {reason}")]
-    Culprit { participant: u16, reason: String },
-    /// The result is invalid, but nobody can prove whose fault it is.
+    Culprit {
+    /// The number of the participant at fault.
+    participant: u16,
+    /// What was wrong with its message.
+    reason: String,
+    },
+    /// The result is invalid, and the fault can't be attributed to a participant.
     #[error("the partial signatures can't be combined: {0}")]
     Invalid(String),
-    /// Every partial signature is valid, but the signature isn't.
+    /// Every partial signature is valid under the public key package, but the combined signature
+    /// doesn't verify under the public key.
     #[error("the key's public data in the log belongs to another key")]
     OtherKey,
-    /// The key can't sign this message, or not with these participants.
+    /// The key can't sign this message, or can't sign with these participants.
     #[error("the key can't sign this: {0}")]
     Unsignable(&'static str),
+    /// The public key or the public key package is invalid.
     #[error("the key's public data is corrupt: {0}")]
     Key(String),
 }
 
-/// The number of rounds in a signing session, after which the server calls [`combine`]. `None` for
-/// protocols without shares.
+/// Returns the number of rounds in a signing session, after which the server calls [`combine`], or
+/// `None` if `protocol` is not a threshold protocol.
 pub const fn signing_rounds(protocol: Protocol) -> Option<u16> {
     match protocol {
         Protocol::FrostSecp256k1Tr | Protocol::FrostEd25519 => Some(2),
@@ -79,11 +91,14 @@ pub const fn signing_rounds(protocol: Protocol) -> Option<u16> {
     }
 }
 
-/// The public half of a threshold key, as the log has it.
+/// The public data of a threshold key, as recorded in the event log.
 #[derive(Debug, Clone, Copy)]
 pub struct PublicKey<'a> {
+    /// The protocol that the key signs with.
     pub protocol: Protocol,
+    /// The group public key.
     pub key: &'a [u8],
+    /// The serialized public key package. Only FROST needs it to combine signatures.
     pub package: &'a [u8],
 }
 
@@ -95,8 +110,9 @@ impl<'a> From<&'a ActiveKey> for PublicKey<'a> {
     }
 }
 
-/// Combines the broadcasts of a signing session, round by round, into one verified signature for
-/// each payload.
+/// Combines a signing session's messages into one verified signature per payload.
+///
+/// `rounds` holds the participants' broadcasts, one map per round, in order.
 pub fn combine(
     public: PublicKey<'_>,
     payloads: &[SigningPayload],

@@ -1,17 +1,23 @@
-//! Addresses: the last 20 bytes of a key's hash, as on Ethereum, in base58check after the byte 0x41.
+//! Parsing and formatting of Tron addresses.
+//!
+//! An address is the Base58Check encoding of the byte 0x41 followed by an [`Account`]. Transactions
+//! contain the same 21 bytes in binary.
 
 use crate::AddressError;
 use bitcoin::base58;
 use strongroom_domain::{Address, Network};
 
+/// A Tron account: the last 20 bytes of the public key's Keccak-256 hash, as on Ethereum.
 pub type Account = [u8; 20];
 
-/// The first byte of addresses on Tron and its testnets. With it they begin with `T`.
+/// The first byte of every address, on mainnet and testnets. It makes addresses start with `T`.
 pub(super) const PREFIX: u8 = 0x41;
 
-/// The number of characters of every address. Longer texts aren't decoded, because that takes quadratic time.
+/// The length of every address. Checked before decoding, because Base58 decoding takes quadratic
+/// time.
 const CHARACTERS: usize = 34;
 
+/// Parses a Base58Check address and verifies its checksum. `network` is used only in errors.
 pub fn parse(network: Network, text: &str) -> Result<Account, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
     if text.len() != CHARACTERS {
@@ -25,15 +31,17 @@ pub fn parse(network: Network, text: &str) -> Result<Account, AddressError> {
     read(&bytes).ok_or_else(refuse)
 }
 
-/// Reads the 21 bytes of an address.
+/// Parses the 21-byte binary form of an address.
 pub(super) fn read(bytes: &[u8]) -> Option<Account> {
     bytes.strip_prefix(&[PREFIX])?.try_into().ok()
 }
 
+/// Returns the 21-byte binary form of an address.
 pub(super) fn write(account: &Account) -> Vec<u8> {
     [&[PREFIX][..], account].concat()
 }
 
+/// Formats an account as a Base58Check address.
 pub fn encode(account: &Account) -> Result<Address, AddressError> {
     Ok(base58::encode_check(&write(account)).parse()?)
 }

@@ -1,5 +1,8 @@
-//! Signed messages, which show who controls an address, in the form that Tron's wallets use (TIP-191). Networks
-//! never take them for transactions: a message is hashed with Keccak-256, and a transaction with SHA-256.
+//! Message signing on Tron (TIP-191), which proves control of an address, as in a proof of
+//! reserves.
+//!
+//! A message signature can never be replayed as a transaction, because messages are hashed with
+//! Keccak-256 and transactions with SHA-256.
 
 use super::{Tron, address};
 use crate::{
@@ -32,6 +35,7 @@ impl MessageScheme for Tron {
     }
 }
 
+/// Hashes `text` with the TIP-191 prefix, as Tron wallets do.
 fn hash(text: &str) -> [u8; 32] {
     let start = format!("\x19TRON Signed Message:\n{}", text.len());
     keccak256([start.as_bytes(), text.as_bytes()].concat())

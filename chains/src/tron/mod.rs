@@ -1,7 +1,11 @@
-//! Tron: payments of TRX and of TRC-20 tokens. Nothing here holds a private key or asks a node.
+//! The Tron chain family: payments of TRX and TRC-20 tokens.
 //!
-//! Transactions have no numbers here, and spend no outputs. So nothing stops a second one from paying again
-//! before the first one has expired, and signers wait for that. Nothing can cancel one either.
+//! The server plans and assembles transactions with this module, and signers decode them with it
+//! before they sign. It holds no private keys and does no I/O.
+//!
+//! Tron has neither account nonces nor UTXOs, so two attempts (candidate transactions) of one
+//! transfer don't conflict, and both could pay. Signers therefore sign another attempt only after
+//! the earlier one has expired. For the same reason, a transaction can't be canceled.
 
 mod address;
 mod message;
@@ -26,7 +30,7 @@ use strongroom_domain::{
 };
 use transaction::Transaction;
 
-/// Tron and its testnets.
+/// The [`ChainFamily`] of Tron's mainnet and testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Tron;
 
@@ -67,13 +71,13 @@ impl ChainFamily for Tron {
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError> {
         let transfer =
-            context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
+            context.transfer.ok_or_else(|| bad("a Tron transaction requires a transfer"))?;
         let parsed = Transaction::parse(unsigned.as_slice())?;
         if parsed.from != account(context.sender())? {
-            return Err(bad("another address pays than the transfer's"));
+            return Err(bad("the transaction's sender is not the transfer's source address"));
         }
         if parsed.mark != transaction::mark(transfer) {
-            return Err(bad("it is another transfer's transaction"));
+            return Err(bad("the transaction belongs to another transfer"));
         }
         let network = context.active_wallet.network;
         let asset = match parsed.token {
@@ -87,14 +91,14 @@ impl ChainFamily for Tron {
         let id = transaction::id(unsigned.as_slice());
         let trx_paid = if asset.is_native() { parsed.amount } else { Amount::ZERO };
         let trx_spent = trx_paid.checked_add(cost);
-        let trx_spent = trx_spent.ok_or_else(|| bad("payment and fee are above 2^128 sun"))?;
+        let trx_spent = trx_spent.ok_or_else(|| bad("the amount plus the fee exceeds 2^128 sun"))?;
         let txid = Txid::from(hex::encode(id));
         Ok(DecodedTx {
             payments: vec![payment],
             cost,
-            // A payment of TRX that would fail gets into no block.
+            // A TRX payment that would fail is never included in a block, so it costs nothing.
             lost_if_failed: if asset.is_native() { Amount::ZERO } else { cost },
-            // No two attempts share an output or a number, so each is counted by its own id.
+            // Attempts share no UTXO or nonce, so each one is counted under its own txid.
             takes: [(ConflictKey::Transaction(txid.clone()), trx_spent)].into(),
             expires: Some(Timestamp::from_micros(parsed.expires_ms.saturating_mul(1_000))),
             sign: vec![SigningPayload::from_hash(context.sender().child(), id)],
@@ -117,7 +121,7 @@ impl ChainFamily for Tron {
     }
 }
 
-/// The account that pays.
+/// Derives the account that pays.
 fn account(sender: Sender<'_>) -> Result<Account, TransactionError> {
     account_of(&sender.point()?).map_err(bad)
 }

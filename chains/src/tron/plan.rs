@@ -1,9 +1,12 @@
-//! Plans transactions: the block that they name, when they expire, and what a token's contract may use.
+//! Plans Tron transactions for the server: chooses the reference block, the expiry and the fee
+//! limit.
 //!
-//! Nothing replaces or cancels a transaction, and two for the same transfer would both pay. So another attempt is
-//! planned only after all earlier ones have expired. It doesn't offer more, because the network sets all prices.
+//! A transaction can't be replaced or canceled, and two attempts (candidate transactions) of one
+//! transfer would both pay. So a new attempt is planned only after all earlier ones have expired.
+//! There are no fee bumps, because the network sets all prices.
 //!
-//! Fees are in sun, of which a TRX has a million. A contract's work is measured in energy, as Ethereum's is in gas.
+//! Fees are in sun (1 TRX = 1,000,000 sun). *Energy* measures contract execution, like gas on
+//! Ethereum, and *bandwidth* measures a transaction's size.
 
 use super::{
     Tron, account, address, token,
@@ -18,23 +21,24 @@ use strongroom_domain::{
     Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
-/// A node's response about the present, from which transactions are planned.
+/// The chain state that a node reports for planning a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TronTxParams {
-    /// The id of the last final block, which begins with its number: 64 hexadecimal digits.
+    /// The ID of the latest finalized block: 64 hex digits, of which the first 16 are its height.
     pub block: BlockHash,
-    /// When that block was made, in milliseconds since 1970.
+    /// That block's timestamp, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     /// The price of a unit of energy, in sun.
     pub energy_price: u64,
 }
 
-/// A transaction expires this many milliseconds after the last final block. Signers would allow 24 hours, but a payment
-/// that fails to get into a block can only be tried again after the expiry.
+/// How long a transaction is valid, from the timestamp of the latest finalized block. Signers would
+/// allow 24 hours, but a payment that is not included can be retried only after it expires.
 const VALID_FOR_MS: u64 = 3_600_000;
 
-/// More energy than a payment of nearly every token uses: one of USDT takes 130 000 if the payee has none yet.
+/// An upper bound on the energy that nearly any token's `transfer` uses. USDT uses 130,000 if the
+/// recipient has no balance yet.
 const TRANSFER_ENERGY: u64 = 150_000;
 
 impl Planner for Tron {
@@ -49,16 +53,18 @@ impl Planner for Tron {
         payer.check_balances(request, false)?;
         let energy = estimate.gas()?;
         let intent = &request.intent;
-        // A contract's state can change before the payment arrives. Energy that isn't used isn't paid.
+        // The fee limit adds 50% to the estimate, within the max fee, because the contract's state
+        // can change before the payment executes. Unused energy is not charged.
         let energy_cost = energy.saturating_mul(tx_params.energy_price);
         let budget = intent.max_fee.checked_sub(Amount::new(LENGTH_COST.into()));
         let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
         let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
-        // The limit also covers energy that the account has rented, so 0 would allow no call.
+        // The fee limit also caps the use of rented energy, so a limit of 0 would allow no call at
+        // all.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
             return Err(PlanError::AboveMaxFee(format!(
-                "the token's contract uses {energy_cost} sun, and up to {LENGTH_COST} are charged for the length: the \
-             max fee is {}, and must have room for rented energy, too",
+                "the token's contract needs {energy_cost} sun of energy, plus up to {LENGTH_COST} \
+                for bandwidth: the max fee is {}, and must cover rented energy too",
                 intent.max_fee
             )));
         }
@@ -68,7 +74,7 @@ impl Planner for Tron {
         Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
 
-    /// Plans an attempt after all earlier ones have expired.
+    /// Plans a new attempt once all earlier ones have expired.
     fn replace(
         &self,
         context: &WalletContext<'_>,
@@ -80,14 +86,15 @@ impl Planner for Tron {
         let earlier = all_attempts(stuck.attempts);
         let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
         let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
-        // Nodes compare the expiry with the time of the chain. If the chain halts, that stands still, and an old attempt
-        // can still pay afterwards. So only a final block after the expiry shows that it is over.
+        // Nodes compare the expiry with block time, not the wall clock. Block time stops while the
+        // chain is halted, so an old attempt can still pay afterwards. Only a finalized block past
+        // the expiry proves that it can't.
         if earlier.iter().any(|earlier| earlier.expires_ms >= tx_params.time_ms) {
             return Err(PlanError::not_yet(
-                "no final block is later than the expiry of an earlier attempt",
+                "an earlier attempt can still confirm: no final block is later than its expiry",
             ));
         }
-        // Only the first attempt had an estimate of the energy, so its limit is kept.
+        // Energy is estimated only for the first attempt, so later ones reuse its fee limit.
         let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
         let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.max_fee };
         if stuck.cancels()? {
@@ -107,14 +114,16 @@ impl Planner for Tron {
     }
 }
 
+/// The fee limits of one attempt.
 #[derive(Clone, Copy)]
 struct MaxFees {
-    /// For a token's contract, in sun.
+    /// The limit for a token contract's energy, in sun.
     contract: u64,
-    /// For the whole transaction.
+    /// The limit for the whole transaction, in sun.
     total: Amount,
 }
 
+/// Builds the transaction that pays `intent`. Fails if it could cost more than `max_fees.total`.
 fn pay(
     sender: Sender<'_>,
     intent: &Intent,
@@ -132,7 +141,7 @@ fn pay(
     };
     let draft = Transaction {
         block: block(tx_params)
-            .ok_or_else(|| PlanError::not_yet("the node's block has no valid id"))?,
+            .ok_or_else(|| PlanError::not_yet("the node returned an invalid block ID"))?,
         expires_ms: tx_params.time_ms.saturating_add(VALID_FOR_MS),
         mark: mark(intent.transfer),
         from: account(sender)?,
@@ -144,14 +153,15 @@ fn pay(
     let max_fee = max_fees.total;
     if fee > max_fee {
         let reason =
-            format!("a payment costs up to {fee} sun, and {max_fee} are left of the max fee");
+            format!("the payment costs up to {fee} sun, but only {max_fee} is left of the max fee");
         return Err(PlanError::AboveMaxFee(reason));
     }
     let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
     Ok(PlannedTx { unsigned: paid.encode()?.into(), fee })
 }
 
-/// The reference to a block in a transaction: the last two bytes of its number, and eight bytes of its id.
+/// Returns the reference block (TaPoS) fields: the low two bytes of the block's height, and bytes 8
+/// to 15 of its ID.
 fn block(tx_params: &TronTxParams) -> Option<([u8; 2], [u8; 8])> {
     let mut id = [0; 32];
     hex::decode_to_slice(tx_params.block.as_str(), &mut id).ok()?;

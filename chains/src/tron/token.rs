@@ -1,4 +1,6 @@
-//! Tokens of Tron: `trc20:<contract>`. Their contracts have the functions of ERC-20.
+//! Maps between Strongroom's assets and TRC-20 contracts, which have the same interface as ERC-20.
+//!
+//! The policy lists the admitted tokens by IDs of the form `trc20:<contract>`.
 
 use super::{
     Account, address,
@@ -9,7 +11,7 @@ use strongroom_domain::{Amount, Asset, Network, Token, TokenId, Tokens};
 
 const STANDARD: &str = "trc20";
 
-/// Checks that wallets can hold such a token.
+/// Checks that `id` is a TRC-20 token with a valid contract address.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if id.standard() != STANDARD {
         return Err(AddressError::token_standard(network, id, STANDARD));
@@ -18,13 +20,13 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
     Ok(id.clone())
 }
 
-/// The contract of a token. `None` if it isn't a token of Tron.
+/// Returns a token's contract, or `None` if it is not a TRC-20 token.
 pub fn contract(network: Network, token: &Token) -> Option<Account> {
     let contract = address::parse(network, token.id.contract().as_str()).ok()?;
     (token.id.standard() == STANDARD).then_some(contract)
 }
 
-/// The asset that the policy has for a contract.
+/// Returns the asset of a token contract, or `None` if the policy doesn't list it.
 pub fn asset_of(tokens: &Tokens, network: Network, contract: &Account) -> Option<Asset> {
     let mut admitted = tokens.on(network);
     admitted
@@ -32,17 +34,21 @@ pub fn asset_of(tokens: &Tokens, network: Network, contract: &Account) -> Option
         .map(|(asset, _)| asset)
 }
 
-/// An amount of a token that moves from one account to another.
+/// A transfer of a TRC-20 token between two accounts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TokenMovement {
+    /// The token's contract.
     pub contract: Account,
+    /// The sender.
     pub from: Account,
+    /// The recipient.
     pub to: Account,
-    /// In base units.
+    /// The amount, in the token's base units.
     pub amount: Amount,
 }
 
-/// The movement that an unsigned transaction of ours causes if it succeeds. `None` if it pays TRX.
+/// Returns the token transfer that one of our unsigned transactions makes if it succeeds, or `None`
+/// if it pays TRX or doesn't parse.
 pub fn moves(unsigned: &[u8]) -> Option<TokenMovement> {
     let Transaction { from, to, amount, token, .. } = Transaction::parse(unsigned).ok()?;
     token.map(|Call { contract, .. }| TokenMovement { contract, from, to, amount })

@@ -1,10 +1,14 @@
-//! The only transactions that we sign: a payment of TRX, or of a token by `transfer`. Nothing else has a form
-//! here, such as a change of an account's permissions. So signers refuse it.
+//! Encoding, strict parsing and assembly of Tron transactions.
 //!
-//! Fees are in sun, of which a TRX has a million. A contract's work is measured in energy, as Ethereum's is in gas.
-//! Field numbers are those of java-tron's `Tron.proto` and the files beside it.
+//! We sign only two kinds: a TRX payment, and a call to a TRC-20 contract's `transfer`. Anything
+//! else, such as an account permission update, can't be represented, so signers reject it.
 //!
-//! A signed transaction is the unsigned one, and a signature with the bit from which nodes recover its key.
+//! An unsigned transaction is the protobuf message `Transaction.raw`. A signed one adds a
+//! recoverable ECDSA signature. Field numbers come from java-tron's `Tron.proto` and the files
+//! beside it.
+//!
+//! Fees are in sun (1 TRX = 1,000,000 sun). *Energy* measures contract execution, like gas on
+//! Ethereum, and *bandwidth* measures a transaction's size.
 
 use super::{
     Account, address,
@@ -18,19 +22,20 @@ use crate::{
 use sha2::{Digest, Sha256};
 use strongroom_domain::{Amount, Bytes, TransferId};
 
-/// The most that a payment of TRX costs, in sun: 1.1 TRX if the payee has no account yet, else 0.3. Nobody can
-/// limit this, and the network can change its prices, so this is more than they are now.
+/// The assumed maximum fee of a TRX payment, in sun. It costs 1.1 TRX if it creates the recipient's
+/// account, and 0.3 TRX otherwise. The sender can't cap this fee and the network can change its
+/// prices, so the value includes headroom.
 pub(super) const NATIVE_COST: u64 = 2_000_000;
 
-/// The most that a payment of a token costs besides its energy, in sun: 0.35 TRX for its length, and room for higher
-/// prices.
+/// The assumed maximum fee of a token payment apart from its energy, in sun: 0.35 TRX for
+/// bandwidth, plus headroom for higher prices.
 pub(super) const LENGTH_COST: u64 = 1_000_000;
 
-/// The `ContractType` of a payment of TRX, and the name of the message with its fields.
+/// The `ContractType` of a TRX payment. [`PAY_MESSAGE`] is the type URL of its parameter.
 const PAY_TYPE: u64 = 1;
 const PAY_MESSAGE: &[u8] = b"type.googleapis.com/protocol.TransferContract";
 
-/// The `ContractType` of a call of a token's contract, and the name of the message with its fields.
+/// The `ContractType` of a contract call. [`CALL_MESSAGE`] is the type URL of its parameter.
 const CALL_TYPE: u64 = 31;
 const CALL_MESSAGE: &[u8] = b"type.googleapis.com/protocol.TriggerSmartContract";
 
@@ -50,27 +55,30 @@ const MESSAGE: u64 = 0x12;
 
 // The tags of `TransferContract` and `TriggerSmartContract`.
 const SENDER: u64 = 0x0a;
-/// The payee of TRX, or the token's contract.
+/// The recipient of a TRX payment, or the contract of a token payment.
 const RECIPIENT: u64 = 0x12;
 const SUN: u64 = 0x18;
 const CALL_DATA: u64 = 0x22;
 
+/// An unsigned payment of TRX or of a TRC-20 token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
-    /// A recent block, without which the transaction is invalid: the end of its number, and a part of its id.
+    /// The reference block (TaPoS): the low bytes of its height, and part of its ID. The
+    /// transaction is valid only on a chain that contains this recent block.
     pub(super) block: ([u8; 2], [u8; 8]),
-    /// In milliseconds since 1970.
+    /// The expiry, in milliseconds since the Unix epoch.
     pub(super) expires_ms: u64,
-    /// Names the transfer ([`mark`]).
+    /// Binds the transaction to its transfer. See [`transfer_tag`].
     pub(super) mark: u64,
     pub(super) from: Account,
     pub(super) to: Account,
     /// In base units.
     pub(super) amount: Amount,
-    /// `None` for TRX.
+    /// The contract call of a token payment, or `None` for a TRX payment.
     pub(super) token: Option<Call>,
 }
 
+/// The fields that only a token payment has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Call {
     pub(super) contract: Account,
@@ -78,26 +86,30 @@ pub(super) struct Call {
     pub(super) fee_limit: u64,
 }
 
-/// Names a transfer in the field `timestamp`, which nodes ignore. Otherwise two clients who withdraw the same
-/// amount to one exchange at once would have the same transaction, and it would pay only one of them.
+/// Derives the value that identifies a transfer in the `timestamp` field, which nodes ignore.
+///
+/// Without it, two clients who withdraw the same amount to the same address at the same time would
+/// get identical transactions, and only one would be paid.
 pub(super) fn mark(transfer: TransferId) -> u64 {
     let hash: [u8; 32] = Sha256::digest(transfer.0.as_bytes()).into();
     let first = hash.first_chunk().copied().unwrap_or_default();
-    // 48 bits, because JavaScript shows no larger times. Not 0, because that field would be left out, and `parse`
-    // would refuse the transaction.
+    // Keep 48 bits, because JavaScript can't display larger timestamps. Avoid 0, because protobuf
+    // omits a zero field and `parse` would then reject the transaction.
     (u64::from_be_bytes(first) >> 16).max(1)
 }
 
 impl Transaction {
-    /// Reads a transaction. Refuses everything that [`Self::encode`] wouldn't have written.
+    /// Parses an unsigned transaction. Rejects any bytes that [`Self::encode`] would not produce.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, TransactionError> {
         let is_same = |read: &Self| read.encode().is_ok_and(|reencoded| reencoded == bytes);
         Self::read(bytes).filter(is_same).ok_or_else(|| {
-            bad("expected a payment of TRX, or of a token by `transfer`, in the form that Strongroom \
-                 writes")
+            bad("expected a payment of TRX, or of a token by `transfer`, in Strongroom's canonical \
+            encoding")
         })
     }
 
+    /// Extracts the fields. Accepts non-canonical input, which [`Self::parse`] detects by
+    /// re-encoding.
     fn read(bytes: &[u8]) -> Option<Self> {
         let mut raw = Reader(bytes);
         let block_number = raw.bytes(BLOCK_NUMBER)?.try_into().ok()?;
@@ -122,13 +134,14 @@ impl Transaction {
         Some(Self { block, expires_ms, mark, from, to, amount, token })
     }
 
+    /// Encodes the transaction as `Transaction.raw`. Fails if a TRX amount doesn't fit an `int64`.
     pub(super) fn encode(&self) -> Result<Vec<u8>, TransactionError> {
         let from = Writer::default().bytes(SENDER, &address::write(&self.from));
         let (kind, name, message, fee_limit) = match self.token {
             None => {
                 let units = u64::try_from(self.amount.units()).ok();
                 let units = units.filter(|units| i64::try_from(*units).is_ok());
-                let units = units.ok_or_else(|| bad("no account has 2^63 sun"))?;
+                let units = units.ok_or_else(|| bad("a TRX amount must be below 2^63 sun"))?;
                 let message = from.bytes(RECIPIENT, &address::write(&self.to)).number(SUN, units);
                 (PAY_TYPE, PAY_MESSAGE, message, 0)
             }
@@ -146,14 +159,14 @@ impl Transaction {
         Ok(raw.number(TIMESTAMP, self.mark).number(FEE_LIMIT, fee_limit).0)
     }
 
-    /// The most that the network takes.
+    /// Returns the maximum fee, in sun.
     pub(super) fn cost(&self) -> Amount {
         let sun = self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(LENGTH_COST));
         Amount::new(sun.into())
     }
 }
 
-/// The transaction's id, which is also what its key signs.
+/// Returns the txid, which is also the hash that the key signs.
 pub(super) fn id(unsigned: &[u8]) -> [u8; 32] {
     Sha256::digest(unsigned).into()
 }
@@ -163,6 +176,7 @@ const RAW_DATA: u64 = 0x0a;
 /// The tag of `Transaction.signature`.
 const SIGNATURE: u64 = 0x12;
 
+/// Verifies the single signature, computes its recovery byte, and encodes the signed transaction.
 pub(super) fn assemble(
     sender: Sender<'_>,
     unsigned: &Bytes,
@@ -178,7 +192,8 @@ pub(super) fn assemble(
     Ok(SignedTx { raw: raw.0.into(), id: hex::encode(id).into() })
 }
 
-/// Splits a signed transaction. `None` if it hasn't exactly one signature.
+/// Splits a signed transaction into the unsigned bytes and `r ‖ s`. Returns `None` unless it has
+/// exactly one signature.
 pub(super) fn split(raw: &[u8]) -> Option<(&[u8], [u8; 64])> {
     let mut fields = Reader(raw);
     let unsigned = fields.bytes(RAW_DATA)?;
@@ -186,7 +201,8 @@ pub(super) fn split(raw: &[u8]) -> Option<(&[u8], [u8; 64])> {
     fields.0.is_empty().then_some((unsigned, *signature))
 }
 
-/// When a signed transaction expires, in milliseconds since 1970.
+/// Returns a signed transaction's expiry in milliseconds since the Unix epoch, or `None` if it
+/// doesn't parse.
 pub fn expires_ms(raw: &[u8]) -> Option<u64> {
     let (unsigned, _) = split(raw)?;
     Some(Transaction::parse(unsigned).ok()?.expires_ms)

@@ -1,12 +1,16 @@
-//! Protocol Buffers, as far as transactions need them. Each field has a tag: its number times 8, plus 2 if it
-//! has bytes.
+//! The subset of the Protocol Buffers wire format that Tron transactions need: varints and
+//! length-delimited fields.
+//!
+//! A field's *tag* is its field number times 8 plus its wire type, which is 0 for a varint and 2
+//! for a length-delimited field.
 
-/// Writes fields. Numbers that are 0 are left out, because nodes would do that, and so change the
-/// transaction's id.
+/// Encodes the fields of a message in the order of the calls.
 #[derive(Default)]
 pub(super) struct Writer(pub(super) Vec<u8>);
 
 impl Writer {
+    /// Appends a varint field. Omits a zero, because nodes would drop it when they re-encode the
+    /// transaction, which would change the txid.
     pub(super) fn number(mut self, tag: u64, number: u64) -> Self {
         if number != 0 {
             self.varint(tag);
@@ -15,6 +19,7 @@ impl Writer {
         self
     }
 
+    /// Appends a length-delimited field.
     pub(super) fn bytes(mut self, tag: u64, bytes: &[u8]) -> Self {
         self.varint(tag);
         self.varint(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
@@ -22,7 +27,8 @@ impl Writer {
         self
     }
 
-    /// Seven bits in each byte, the lowest first. The highest bit says that more follow.
+    /// Appends a varint: seven bits per byte, least significant first, with the high bit set if
+    /// more bytes follow.
     fn varint(&mut self, mut number: u64) {
         loop {
             let [low, ..] = number.to_le_bytes();
@@ -36,16 +42,19 @@ impl Writer {
     }
 }
 
-/// Reads the fields of a message in a known order. Callers must compare what they read with what
-/// [`Writer`] writes.
+/// Decodes the fields of a message in a known order. It accepts non-canonical encodings, so callers
+/// must re-encode the result with [`Writer`] and compare.
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
+    /// Reads a varint field. Returns `None` if the next field has a different tag or is malformed.
     pub(super) fn number(&mut self, tag: u64) -> Option<u64> {
         let actual_tag = self.varint()?;
         if actual_tag == tag { self.varint() } else { None }
     }
 
+    /// Reads a length-delimited field. Returns `None` if the next field has a different tag or is
+    /// malformed.
     pub(super) fn bytes(&mut self, tag: u64) -> Option<&'a [u8]> {
         let length = usize::try_from(self.number(tag)?).ok()?;
         let (taken, rest) = self.0.split_at_checked(length)?;

@@ -1,5 +1,8 @@
-//! Verifies the hash chain, entry by entry. Each entry contains the hash of the entry before, so
-//! the hash of the last one fixes the whole log.
+//! Verifies the event log's hash chain, one entry at a time.
+//!
+//! Each entry contains the *leaf* (the RFC 6962 leaf hash) of its predecessor, so the leaf of the
+//! last entry commits to the whole log. Any reader can feed entries to a [`HashChain`] to detect
+//! ones that are missing, reordered or modified.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,25 +15,27 @@ use crate::payload::{Payload, PayloadError};
 use crate::position::Position;
 use crate::timestamp::Timestamp;
 
-/// The end of a verified log. `leaf` fixes all entries up to `position`.
+/// The last entry of a verified log. `leaf` commits to all entries up to `position`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Head {
-    /// [`Position::START`] if the log is empty.
+    /// The position of the last entry, or [`Position::START`] if the log is empty.
     pub position: Position,
-    /// Zeros if the log is empty.
+    /// The leaf hash of the last entry, or all zeros if the log is empty.
     pub leaf: Digest,
 }
 
 impl Head {
+    /// The head of a log without entries.
     pub const EMPTY: Self = Self { position: Position::START, leaf: Digest::ZERO };
 }
 
+/// A string is not a [`Head`] of the form `<position>:<leaf>`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a head: expected a position from 1, a colon, and 64 lower-case hexadecimal digits")]
+#[error("invalid log head: expected <position from 1>:<64 lower-case hexadecimal digits>")]
 pub struct HeadError;
 
-/// `<position>:<leaf>`.
+/// Formats the head as `<position>:<leaf>`.
 impl fmt::Display for Head {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}:{}", self.position, self.leaf)
@@ -48,37 +53,47 @@ impl FromStr for Head {
     }
 }
 
-/// What is wrong with the next entry of a log.
+/// Why an entry does not extend the hash chain.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChainError {
+    /// The entry is not in canonical form.
     #[error("entry {position} is malformed: {source}")]
     Malformed { position: Position, source: EntryError },
+    /// The entry's position is higher than expected.
     #[error("entry {expected} is missing: the next entry is {actual}")]
     Gap { expected: Position, actual: Position },
+    /// The entry's position is lower than expected.
     #[error("entry {actual} was repeated or inserted where entry {expected} was expected")]
     Repeated { expected: Position, actual: Position },
-    /// All entries are there, but in another order. Only [`ChainError::refine`] finds this.
-    #[error("entries are out of order: entry {actual} stands where entry {expected} belongs")]
+    /// The expected entry exists, but comes later. Returned only by [`ChainError::refine`].
+    #[error("entries are out of order: found entry {actual} where entry {expected} belongs")]
     Swapped { expected: Position, actual: Position },
+    /// The entry's `prev` is not the leaf hash of the preceding entry.
     #[error(
-        "entry {position} says that the entry before it has leaf {actual}, but it has leaf \
-         {expected}: one of them was changed or replaced"
+    "entry {position} links to a previous entry with leaf {actual}, but that entry has leaf \
+    {expected}: one of them was changed or replaced"
     )]
     PrevMismatch { position: Position, expected: Digest, actual: Digest },
+    /// The payload can't be split into elements.
     #[error("the payload of entry {position} is malformed: {source}")]
     Payload { position: Position, source: PayloadError },
-    #[error("the payload of entry {position} has root {actual}, the entry says {expected}")]
+    /// The payload's Merkle root differs from the entry's `payload_root`.
+    #[error("the payload of entry {position} has root {actual}, but the entry commits to {expected}")]
     PayloadMismatch { position: Position, expected: Digest, actual: Digest },
-    #[error("entry {position} is dated {actual}, before the entry before it ({previous})")]
+    /// The entry's timestamp is earlier than its predecessor's.
+    #[error("entry {position} is dated {actual}, earlier than the previous entry ({previous})")]
     TimeBackwards { position: Position, previous: Timestamp, actual: Timestamp },
+    /// The log has reached the highest possible position.
     #[error("the log is full at position {position}")]
     Full { position: Position },
 }
 
 impl ChainError {
-    /// Distinguishes a missing entry from a misplaced one. If `later`, the entries after the
-    /// refused one, contains the missing position, a [`ChainError::Gap`] becomes
-    /// [`ChainError::Swapped`].
+    /// Distinguishes a missing entry from a misplaced one.
+    ///
+    /// `later` yields the entries after the rejected one. If one of them has the missing position,
+    /// a [`ChainError::Gap`] becomes [`ChainError::Swapped`].
     #[must_use]
     pub fn refine<B: AsRef<[u8]>>(self, later: impl IntoIterator<Item = B>) -> Self {
         let Self::Gap { expected, actual } = self else { return self };
@@ -89,7 +104,7 @@ impl ChainError {
     }
 }
 
-/// Verifies a log entry by entry.
+/// An incremental verifier of a log's positions, hash links, timestamps and payload roots.
 #[derive(Debug, Clone, Copy)]
 pub struct HashChain {
     head: Head,
@@ -97,28 +112,34 @@ pub struct HashChain {
 }
 
 impl HashChain {
-    /// Starts before the first entry.
+    /// Creates a verifier that expects the first entry.
     pub const fn start() -> Self {
         Self::resume(Head::EMPTY)
     }
 
-    /// Continues after a head that was verified before. A head has no time, so that of the
-    /// next entry isn't compared.
+    /// Creates a verifier that continues after a previously verified head.
+    ///
+    /// A head has no timestamp, so the next entry's timestamp is not checked against its
+    /// predecessor's.
     pub const fn resume(head: Head) -> Self {
         Self { head, time: Timestamp::EPOCH }
     }
 
-    /// The last accepted entry.
+    /// Returns the position and leaf hash of the last accepted entry.
     pub const fn head(&self) -> Head {
         self.head
     }
 
-    /// The time of the last accepted entry. The epoch if it is unknown.
+    /// Returns the timestamp of the last accepted entry, or the epoch if none was accepted yet.
     pub const fn time(&self) -> Timestamp {
         self.time
     }
 
-    /// Accepts the next entry with its payload. If it is wrong, nothing changes.
+    /// Verifies the next entry and its payload, advances the head, and returns the parsed entry.
+    ///
+    /// # Errors
+    ///
+    /// Fails if either is malformed or doesn't continue the chain. The verifier is then unchanged.
     pub fn extend<'a>(
         &mut self,
         entry_bytes: &'a [u8],
@@ -129,7 +150,8 @@ impl HashChain {
         };
         let entry = EntryRef::parse(entry_bytes)
             .map_err(|source| ChainError::Malformed { position: expected, source })?;
-        // Check the position before hashing, so that the error names a wrong position first.
+        // Checked before hashing, so that a misplaced entry is reported as such rather than as a
+        // payload error.
         self.check_follows(expected, &entry)?;
         let payload = Payload::parse(payload_bytes)
             .map_err(|source| ChainError::Payload { position: expected, source })?;
@@ -137,9 +159,10 @@ impl HashChain {
         Ok(entry)
     }
 
-    /// Like [`HashChain::extend`], for a caller that has already hashed, for example on another thread.
-    /// `leaf` must be the leaf of the bytes from which `entry` was read, and `payload_root` the
-    /// root of its payload.
+    /// Like [`HashChain::extend`], but with precomputed hashes, for example from another thread.
+    ///
+    /// `leaf` must be the leaf hash of the bytes that `entry` was parsed from, and `payload_root`
+    /// the Merkle root of its payload.
     pub fn extend_hashed(
         &mut self,
         entry: &EntryRef<'_>,
@@ -162,7 +185,8 @@ impl HashChain {
         Ok(())
     }
 
-    /// Checks that `entry` has the position `expected`, and follows the last accepted entry.
+    /// Checks that `entry` has position `expected`, links to the current head, and doesn't go back
+    /// in time.
     fn check_follows(&self, expected: Position, entry: &EntryRef<'_>) -> Result<(), ChainError> {
         let position = entry.position;
         if position > expected {

@@ -1,5 +1,8 @@
-//! An entry of the log: one line of JSON. Each entry has exactly one valid spelling, because its
-//! stored bytes are hashed.
+//! Log entries and their canonical encoding.
+//!
+//! An entry is the one-line JSON header of a command and its events. Those are stored separately as
+//! the entry's *payload*, to which the entry commits by a Merkle root. The stored bytes are hashed,
+//! so each entry has exactly one valid encoding, and the parser rejects any other.
 
 use std::fmt::Write as _;
 
@@ -8,11 +11,13 @@ use crate::hash::Digest;
 use crate::position::Position;
 use crate::timestamp::Timestamp;
 
-/// 2^53-1: every JSON reader represents whole numbers up to here exactly.
+/// The largest integer that every JSON parser represents exactly, 2^53-1.
 pub const MAX_INTEGER: u64 = (1 << 53) - 1;
-/// In bytes. The fields of an entry never need more than half of it.
+/// The maximum size of an encoded entry, in bytes. Valid fields never need more than half of it.
 pub const ENTRY_LIMIT: usize = 1024;
-/// In bytes. Most commands come back in their events, so the largest request has half of this.
+/// The maximum size of a payload, in bytes.
+///
+/// Most commands are repeated in their events, so the largest request is half of this.
 pub const PAYLOAD_LIMIT: usize = 2 * 1024 * 1024;
 
 const MAX_BYTES_WITHOUT_ACTOR: usize = 233;
@@ -21,48 +26,58 @@ const ACTOR_RULE: &str = "an actor of 1 to 128 of a-z 0-9 : . _ -";
 const TIME_RULE: &str = "a time such as 2026-11-22T17:18:00.000000Z";
 const POSITION_RULE: &str = "a position from 1 to 2^53-1";
 
+/// Why an entry can't be parsed or encoded.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    #[error("an entry has at most {ENTRY_LIMIT} bytes, this has {actual}")]
+    /// The input exceeds [`ENTRY_LIMIT`].
+    #[error("the entry has {actual} bytes, but the limit is {ENTRY_LIMIT}")]
     TooLong { actual: usize },
-    /// The bytes are not the valid spelling.
+    /// The input deviates from the canonical encoding.
     #[error("byte {offset} of the entry: expected {expected}")]
     Unexpected {
-        /// Counted from 0.
+        /// The zero-based byte offset of the deviation.
         offset: usize,
+        /// A description of what should be at that offset.
         expected: &'static str,
     },
+    /// A field's value can't be encoded. `rule` describes the valid values.
     #[error("an entry needs {rule}")]
     Field { rule: &'static str },
 }
 
-/// An entry whose actor borrows from the bytes that it was read from.
+/// A log entry whose `actor` is borrowed, so that parsing doesn't allocate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryRef<'a> {
-    /// From 1, without gaps.
+    /// The entry's position in the log. Positions start at 1 and have no gaps.
     pub position: Position,
-    /// When the server decided the command. Never before the time of the previous entry.
+    /// When the server decided the command. Never earlier than the previous entry's time.
     pub time: Timestamp,
-    /// Who gave the command: `[a-z0-9:._-]{1,128}`.
+    /// The identity that issued the command, matching `[a-z0-9:._-]{1,128}`.
     pub actor: &'a str,
-    /// [`crate::Payload::root`] of the command and its events.
+    /// The [`crate::Payload::root`] of the command and its events.
     pub payload_root: Digest,
-    /// The leaf of the previous entry, or zeros.
+    /// The leaf hash of the previous entry, or all zeros for the first entry.
     pub prev: Digest,
 }
 
-/// Like [`EntryRef`], with its own actor.
+/// An owned log entry. See [`EntryRef`] for the borrowed form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
+    /// The entry's position in the log. Positions start at 1 and have no gaps.
     pub position: Position,
+    /// When the server decided the command. Never earlier than the previous entry's time.
     pub time: Timestamp,
+    /// The identity that issued the command, matching `[a-z0-9:._-]{1,128}`.
     pub actor: String,
+    /// The [`crate::Payload::root`] of the command and its events.
     pub payload_root: Digest,
+    /// The leaf hash of the previous entry, or all zeros for the first entry.
     pub prev: Digest,
 }
 
 impl<'a> EntryRef<'a> {
-    /// Accepts only what [`EntryRef::encode`] writes.
+    /// Parses an entry, accepting only the exact bytes that [`EntryRef::encode`] produces.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, EntryError> {
         if bytes.len() > ENTRY_LIMIT {
             return Err(EntryError::TooLong { actual: bytes.len() });
@@ -87,7 +102,11 @@ impl<'a> EntryRef<'a> {
         Ok(Self { position, time, actor, payload_root, prev })
     }
 
-    /// Returns one line of JSON without a newline. Fails if a field breaks its rule.
+    /// Encodes the entry as one line of JSON, without a trailing newline.
+    ///
+    /// # Errors
+    ///
+    /// [`EntryError::Field`] if the position is [`Position::START`] or the actor is invalid.
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
         let Self { position, time, actor, payload_root, prev } = self;
         if *position == Position::START {
@@ -101,6 +120,7 @@ impl<'a> EntryRef<'a> {
         Ok(line.into_bytes())
     }
 
+    /// Returns an owned copy.
     pub fn to_entry(&self) -> Entry {
         let Self { position, time, actor, payload_root, prev } = *self;
         Entry { position, time, actor: actor.to_owned(), payload_root, prev }
@@ -108,14 +128,17 @@ impl<'a> EntryRef<'a> {
 }
 
 impl Entry {
+    /// Like [`EntryRef::parse`], but returns an owned entry.
     pub fn parse(bytes: &[u8]) -> Result<Self, EntryError> {
         EntryRef::parse(bytes).map(|entry| entry.to_entry())
     }
 
+    /// Encodes the entry. See [`EntryRef::encode`].
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
         self.borrow().encode()
     }
 
+    /// Returns a borrowed view of the entry.
     pub fn borrow(&self) -> EntryRef<'_> {
         let Self { position, time, ref actor, payload_root, prev } = *self;
         EntryRef { position, time, actor, payload_root, prev }
@@ -134,14 +157,15 @@ const fn can_be_in_actor(byte: u8) -> bool {
     matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b':' | b'.' | b'_' | b'-')
 }
 
-/// The bytes of an entry, and how many of them were read.
+/// The parser's input and its current offset.
 struct Cursor<'a> {
     bytes: &'a [u8],
     offset: usize,
 }
 
 impl<'a> Cursor<'a> {
-    /// Reads the next `len` bytes with `parse`. If it refuses them, the error says what was `expected`.
+    /// Consumes the next `len` bytes and passes them to `parse`. On failure, the error reports
+    /// `expected`.
     fn take<T>(
         &mut self,
         len: usize,
@@ -154,7 +178,7 @@ impl<'a> Cursor<'a> {
         value.ok_or(EntryError::Unexpected { offset, expected })
     }
 
-    /// Counts the next bytes, up to the first one that isn't allowed.
+    /// Counts the consecutive allowed bytes at the current offset, without consuming them.
     fn count(&self, is_allowed: impl Fn(u8) -> bool) -> usize {
         self.bytes.iter().skip(self.offset).take_while(|byte| is_allowed(**byte)).count()
     }
@@ -163,7 +187,7 @@ impl<'a> Cursor<'a> {
         self.take(text.len(), text, |bytes| (bytes == text.as_bytes()).then_some(()))
     }
 
-    /// Reads a whole number from 1 to 2^53-1, without a sign or leading zeros.
+    /// Parses an integer from 1 to 2^53-1, without a sign or leading zeros.
     fn position(&mut self) -> Result<Position, EntryError> {
         self.take(self.count(|byte| byte.is_ascii_digit()), POSITION_RULE, |digits| {
             let number = decimal(str::from_utf8(digits).ok()?)?;

@@ -1,22 +1,32 @@
-//! A log as a file: JSON Lines, with each entry followed by its payload, in order. [`crate::Chain`]
-//! verifies what this module reads.
+//! The file format of an exported log: JSON Lines, alternating each entry with its payload (the
+//! command and its events), in log order.
+//!
+//! This module handles only framing and size limits. Pass what it reads to [`crate::HashChain`] for
+//! verification.
 
 use std::io::{self, BufRead, Read, Write};
 
 use crate::entry::{ENTRY_LIMIT, PAYLOAD_LIMIT};
 
+/// Why an export can't be read or written. Line numbers start at 1.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
+    /// The underlying reader or writer failed.
     #[error("the export cannot be read or written: {0}")]
     Io(#[from] io::Error),
+    /// A line exceeds [`ENTRY_LIMIT`] or [`PAYLOAD_LIMIT`].
     #[error("line {line} has more than {limit} bytes")]
     TooLong {
-        /// Counted from 1.
+        /// The line number.
         line: u64,
+        /// The limit that applies to the line, in bytes.
         limit: usize,
     },
+    /// An entry or payload to be written contains a newline.
     #[error("line {line} would contain a newline: entries and payloads are one line each")]
     Newline { line: u64 },
+    /// The input ends within a line, or after an entry without its payload.
     #[error("the export ends in the middle of line {line}: it was cut off")]
     Truncated { line: u64 },
 }
@@ -24,10 +34,13 @@ pub enum ExportError {
 /// An entry and its payload, as unverified bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RawEntry {
+    /// The encoded entry.
     pub entry: Vec<u8>,
+    /// The encoded payload.
     pub payload: Vec<u8>,
 }
 
+/// Writes a log in the export format.
 #[derive(Debug)]
 pub struct ExportWriter<W> {
     out: W,
@@ -36,16 +49,19 @@ pub struct ExportWriter<W> {
 }
 
 impl<W: Write> ExportWriter<W> {
-    /// `out` should be buffered.
+    /// Creates a writer. `out` should be buffered.
     pub const fn new(out: W) -> Self {
         Self { out, line: 0 }
     }
 
+    /// Appends an entry and its payload, checking only that each is a single line within its size
+    /// limit.
     pub fn write(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), ExportError> {
         self.write_line(entry, ENTRY_LIMIT)?;
         self.write_line(payload, PAYLOAD_LIMIT)
     }
 
+    /// Flushes the output and returns it.
     pub fn finish(mut self) -> Result<W, ExportError> {
         self.out.flush()?;
         Ok(self.out)
@@ -65,7 +81,7 @@ impl<W: Write> ExportWriter<W> {
     }
 }
 
-/// Reads an export. Keeps only one entry and its payload in memory.
+/// Reads an export, keeping only one entry and its payload in memory at a time.
 #[derive(Debug)]
 pub struct ExportReader<R> {
     input: R,
@@ -74,11 +90,13 @@ pub struct ExportReader<R> {
 }
 
 impl<R: BufRead> ExportReader<R> {
+    /// Creates a reader. `input` must be at the start of the export.
     pub const fn new(input: R) -> Self {
         Self { input, line: 0 }
     }
 
-    /// Replaces `pair` with the next entry and payload. Returns `false` at the end of the file.
+    /// Reads the next entry and payload into `pair`, reusing its buffers. Returns `false` at the
+    /// end of the file.
     pub fn read(&mut self, pair: &mut RawEntry) -> Result<bool, ExportError> {
         if !self.read_line(&mut pair.entry, ENTRY_LIMIT)? {
             return Ok(false);
@@ -89,12 +107,13 @@ impl<R: BufRead> ExportReader<R> {
         Ok(true)
     }
 
-    /// Replaces `line_bytes` with the next line. Returns `false` at the end of the file.
+    /// Reads the next line into `line_bytes`, without its newline. Returns `false` at the end of
+    /// the file.
     fn read_line(&mut self, line_bytes: &mut Vec<u8>, limit: usize) -> Result<bool, ExportError> {
         line_bytes.clear();
         self.line += 1;
         let line = self.line;
-        // One byte for the newline, and one to notice that the line is too long.
+        // One extra byte for the newline, and one to detect an overlong line.
         let max_bytes = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(2);
         let read = self.input.by_ref().take(max_bytes).read_until(b'\n', line_bytes)?;
         if read == 0 {

@@ -1,4 +1,6 @@
-//! SHA-256 digests, and the hashes of the log's Merkle tree (RFC 6962).
+//! The [`Digest`] type for SHA-256 hashes, and the hash functions built on it: the leaf and node
+//! hashes of the log's Merkle tree (RFC 6962), tagged hashes, and commitments to compliance
+//! records.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,31 +8,35 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sha2::{Digest as _, Sha256};
 
-/// RFC 6962, section 2.1: prefixes keep the hashes of leaves and nodes apart, so that nobody can
-/// pass off two hashes as an entry.
+/// Domain separation between leaves and interior nodes (RFC 6962, section 2.1), so that an attacker
+/// can't pass off a pair of hashes as an entry.
 const LEAF_PREFIX: [u8; 1] = [0x00];
 const NODE_PREFIX: [u8; 1] = [0x01];
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
-/// A SHA-256 hash. As text it has 64 lower-case hexadecimal digits.
+/// A SHA-256 hash, displayed and serialized as 64 lowercase hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Digest(pub [u8; 32]);
 
+/// A string is not a [`Digest`] of 64 lowercase hex digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not a SHA-256 value: expected 64 lower-case hexadecimal digits")]
 pub struct DigestError;
 
 impl Digest {
-    /// `prev` of the first entry.
+    /// The all-zero digest, used as `prev` of the first entry.
     pub const ZERO: Self = Self([0; 32]);
 
+    /// Returns the plain SHA-256 hash of `bytes`, without domain separation.
     pub fn sha256(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 
-    /// Hashes a tag and fields. Each is preceded by its length (u64, big-endian), so that different
-    /// lists never give the same input.
+    /// Hashes `fields` under a domain separation tag.
+    ///
+    /// The tag and each field are prefixed with their length (`u64`, big-endian), so different
+    /// lists never produce the same input.
     pub fn tagged(tag: &str, fields: &[&str]) -> Self {
         let mut hasher = Sha256::new();
         for part in std::iter::once(&tag).chain(fields) {
@@ -40,10 +46,12 @@ impl Digest {
         Self(hasher.finalize().into())
     }
 
+    /// Returns the raw bytes.
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
+    /// Parses exactly 64 lowercase hex digits.
     pub fn from_hex(text: &[u8]) -> Result<Self, DigestError> {
         if text.len() != 64 {
             return Err(DigestError);
@@ -54,26 +62,29 @@ impl Digest {
     }
 }
 
-/// `SHA-256(0x00 ‖ entry)`. The next entry contains it as `prev`.
+/// Returns the Merkle leaf hash `SHA-256(0x00 ‖ entry)`, which the next entry stores as `prev`.
 pub fn leaf_hash(entry: &[u8]) -> Digest {
     Digest(Sha256::new_with_prefix(LEAF_PREFIX).chain_update(entry).finalize().into())
 }
 
-/// `SHA-256(0x01 ‖ left ‖ right)`.
+/// Returns the hash of an interior Merkle node, `SHA-256(0x01 ‖ left ‖ right)`.
 pub fn node_hash(left: Digest, right: Digest) -> Digest {
     let digest = Sha256::new_with_prefix(NODE_PREFIX).chain_update(left.0).chain_update(right.0);
     Digest(digest.finalize().into())
 }
 
-/// The commitment to a record of the compliance server, which begins with 64 random bytes so that nobody can test
-/// a guess: `SHA-256(t ‖ t ‖ record)` with `t = SHA-256("strongroom/record")`, as in BIP 340.
+/// Returns the commitment to a record held by the compliance server.
+///
+/// This is a BIP 340 tagged hash: `SHA-256(t ‖ t ‖ record)` with
+/// `t = SHA-256("strongroom/record")`. Each record starts with 64 random bytes, so the commitment
+/// can't be used to test guesses about its contents.
 pub fn record_commitment(record: &[u8]) -> Digest {
     let tag = Sha256::digest(b"strongroom/record");
     Digest(Sha256::new().chain_update(tag).chain_update(tag).chain_update(record).finalize().into())
 }
 
-/// The value of each hexadecimal digit, and 0xff for other bytes. A table, because after hashing
-/// this takes a verifier most of its time.
+/// Maps each hex digit to its value, and every other byte to 0xff. This is a lookup table because
+/// hex decoding is a verifier's largest cost after hashing.
 const DIGIT_VALUES: [u8; 256] = {
     let mut table = [0xff; 256];
     let mut value: u8 = 0;
@@ -87,7 +98,7 @@ const DIGIT_VALUES: [u8; 256] = {
     table
 };
 
-/// `None` if a byte is not a lower-case hexadecimal digit.
+/// Decodes lowercase hex into `bytes`. Returns `None` on any other character.
 fn decode(text: &[u8], bytes: &mut [u8]) -> Option<()> {
     let mut all_bits = 0;
     for (pair, byte) in text.chunks_exact(2).zip(bytes) {
@@ -97,7 +108,7 @@ fn decode(text: &[u8], bytes: &mut [u8]) -> Option<()> {
         all_bits |= high | low;
         *byte = (high << 4) | (low & 0x0f);
     }
-    // A byte that is not a digit has the value 0xff, so it sets higher bits than any digit.
+    // Invalid characters map to 0xff, so any of them sets the high bits.
     (all_bits < 16).then_some(())
 }
 

@@ -1,13 +1,20 @@
-//! The log's format and its proofs. No I/O, no storage, and no custody rules, so servers, signers
-//! and auditors verify a log with the same code. `tests/golden/` has examples of every format.
+//! The formats and proofs of Strongroom's tamper-evident event log.
+//!
+//! The log is a hash chain of *entries*, each of which commits to a *payload*: one command and the
+//! events it produced. The entries also form a Merkle tree (RFC 6962). The log signs the tree's
+//! size and root as a *checkpoint*, and *witnesses* cosign a checkpoint after verifying that the
+//! log has only been appended to.
+//!
+//! This crate has no I/O, storage or custody rules, so servers, signers and auditors all verify a
+//! log with the same code. `tests/golden/` has an example of every format.
 //!
 //! # Example
 //!
 //! ```
-//! use strongroom_eventlog::{Chain, Digest, Entry, Payload, Position};
+//! use strongroom_eventlog::{Digest, Entry, HashChain, Payload, Position};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // A command and the event that followed from it.
+//! // A command and the event that it produced.
 //! let payload = br#"["open-account","account-opened"]"#;
 //! let entry = Entry {
 //!     position: Position::FIRST,
@@ -18,26 +25,28 @@
 //! };
 //! let bytes = entry.encode()?;
 //!
-//! let mut chain = Chain::start();
+//! let mut chain = HashChain::start();
 //! chain.extend(&bytes, payload)?;
 //! assert_eq!(chain.head().position, Position::FIRST);
 //!
 //! let changed_payload = br#"["open-account","account-closed"]"#;
-//! assert!(Chain::start().extend(&bytes, changed_payload).is_err());
+//! assert!(HashChain::start().extend(&bytes, changed_payload).is_err());
 //! # Ok(())
 //! # }
 //! ```
 //!
 //! # Where to start
 //!
-//! - [`Entry`] and [`Payload`]: what the log consists of
-//! - [`HashChain`]: verifies entries, one after another
-//! - [`tree`]: proves that an entry is in a log, and that a log only grew
-//! - [`Checkpoint`] and [`LogKeys`]: how a log signs its tree
-//! - [`WitnessPolicy`] and [`witness`]: who else must have signed it
-//! - [`Receipt`]: proves one entry to somebody who doesn't have the log
-//! - [`reserves`]: proves to clients that they were counted
-//! - [`export`]: a log as a file
+//! - [`Entry`] and [`Payload`]: the contents of the log
+//! - [`HashChain`]: sequential verification of entries
+//! - [`tree`]: inclusion and consistency proofs
+//! - [`Checkpoint`] and [`LogKeys`]: signed tree heads
+//! - [`WitnessPolicy`] and [`witness`]: the required cosignatures, and the protocol to obtain them
+//! - [`Receipt`]: proof of one entry for a verifier that doesn't have the log
+//! - [`reserves`]: proof to clients that their balances are included in a proof of reserves
+//! - [`export`]: the file format of an exported log
+
+#![warn(missing_docs)]
 
 mod chain;
 mod checkpoint;

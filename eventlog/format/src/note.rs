@@ -1,5 +1,8 @@
-//! A signed note (C2SP signed-note): a text and signature lines. Signed checkpoints have this form.
-//! [`Note`] doesn't verify the signatures.
+//! Signed notes (C2SP signed-note): a text, a blank line, and one line per signature. This is the
+//! envelope of a signed checkpoint.
+//!
+//! This module only parses and formats notes. [`crate::LogVerifier`] and [`crate::WitnessPolicy`]
+//! verify their signatures.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,14 +12,15 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::verifier_key::{KeyName, is_name};
 
-/// In bytes. Room for 64 of the largest signatures.
+/// The maximum size of a note in bytes, enough for 64 signatures of the largest type.
 pub const NOTE_LIMIT: usize = 256 * 1024;
+/// The maximum number of signature lines in a note.
 pub const SIGNATURES_LIMIT: usize = 64;
 
-/// Every signature line begins with this.
+/// The em dash and space that start every signature line.
 const SIGNATURE_PREFIX: &str = "\u{2014} ";
 
-/// Identifies the key that made a signature: the first four bytes of a hash.
+/// Identifies the key that made a signature: the first four bytes of a hash of the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(pub [u8; 4]);
 
@@ -26,6 +30,7 @@ impl fmt::Display for KeyId {
     }
 }
 
+/// One unverified signature line of a [`Note`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoteSignature {
     name: String,
@@ -33,48 +38,58 @@ pub struct NoteSignature {
     bytes: Vec<u8>,
 }
 
+/// A text with signature lines, none of which has been verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Note {
     text: String,
     signatures: Vec<NoteSignature>,
 }
 
+/// Why a note can't be parsed or extended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoteError {
-    #[error("a note has at most {NOTE_LIMIT} bytes and {SIGNATURES_LIMIT} signatures")]
+    /// The note exceeds [`NOTE_LIMIT`] or [`SIGNATURES_LIMIT`].
+    #[error("a note may have at most {NOTE_LIMIT} bytes and {SIGNATURES_LIMIT} signatures")]
     TooLong,
-    #[error("a note has no control characters but newlines")]
+    /// The note contains a control character other than a newline.
+    #[error("a note must not contain control characters other than newlines")]
     Control,
-    #[error("a note is a text, an empty line and at least one signature line, each with a newline")]
+    /// The blank line, the signatures or the final newline is missing.
+    #[error(
+    "a note must consist of a text, an empty line and at least one signature line, each \
+    ending in a newline"
+    )]
     Shape,
+    /// A signature line is malformed.
     #[error("signature line {line}: expected '\u{2014} <name> <base64 of key id and signature>'")]
     Signature {
-        /// Counted from 1.
+        /// The number of the line among the signature lines, starting at 1.
         line: usize,
     },
 }
 
 impl NoteSignature {
-    /// `bytes` doesn't contain the key id.
+    /// `bytes` is the signature alone, without the key ID prefix.
     pub(crate) fn new(name: &KeyName, id: KeyId, bytes: Vec<u8>) -> Self {
         Self { name: name.as_str().to_owned(), id, bytes }
     }
 
-    /// The name of the key that is said to have signed.
+    /// Returns the name of the key that the signature is attributed to.
     pub fn name(&self) -> &str {
         &self.name
     }
 
+    /// Returns the ID of the key that the signature is attributed to.
     pub const fn id(&self) -> KeyId {
         self.id
     }
 
-    /// The signature without the key id.
+    /// Returns the signature without the key ID prefix.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Reads signature lines, which are a witness's response. Each ends with a newline.
+    /// Parses newline-terminated signature lines, such as the body of a witness's response.
     pub fn parse_lines(text: &str) -> Result<Vec<Self>, NoteError> {
         if text.len() > NOTE_LIMIT {
             return Err(NoteError::TooLong);
@@ -99,7 +114,7 @@ impl NoteSignature {
     }
 }
 
-/// Prints the signature line with its newline.
+/// Formats the signature line, including its trailing newline.
 impl fmt::Display for NoteSignature {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let signature = STANDARD.encode([&self.id.0, self.bytes.as_slice()].concat());
@@ -113,16 +128,21 @@ impl Note {
         Self { text, signatures }
     }
 
-    /// The signed text: everything before the empty line, with its last newline.
+    /// Returns the signed text: everything before the blank line, including its final newline.
     pub fn text(&self) -> &str {
         &self.text
     }
 
+    /// Returns the signature lines in order.
     pub fn signatures(&self) -> &[NoteSignature] {
         &self.signatures
     }
 
-    /// Adds a signature line unless the note has it. Doesn't verify it.
+    /// Appends a signature without verifying it, unless an identical one is present.
+    ///
+    /// # Errors
+    ///
+    /// [`NoteError::TooLong`] if the note already has [`SIGNATURES_LIMIT`] signatures.
     pub fn add(&mut self, signature: NoteSignature) -> Result<(), NoteError> {
         if self.signatures.contains(&signature) {
             return Ok(());
@@ -138,7 +158,7 @@ impl Note {
 impl FromStr for Note {
     type Err = NoteError;
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     fn from_str(note: &str) -> Result<Self, NoteError> {
         if note.len() > NOTE_LIMIT {
             return Err(NoteError::TooLong);

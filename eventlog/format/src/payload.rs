@@ -1,32 +1,34 @@
-//! An entry's payload: a JSON array with a command, and with each event that followed from it.
+//! The payload of a log entry: a JSON array of a command followed by the events that it produced.
 //!
-//! The entry contains the root of a Merkle tree over the elements of the array, as they are stored.
-//! So a receipt can show one event without the others.
+//! The entry commits to the root of a Merkle tree over the stored bytes of the array's elements. A
+//! [`crate::Receipt`] can therefore prove one event without disclosing the others.
 
 use crate::hash::{Digest, leaf_hash, node_hash};
 use crate::tree::TreeHead;
 
-/// Few payloads have more elements.
+/// The initial capacity of the element list, which few payloads exceed.
 const USUAL_ELEMENTS: usize = 8;
 
-/// The elements of a payload, as they are stored.
+/// A payload split into the raw bytes of its elements.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Payload<'a>(Vec<&'a [u8]>);
 
+/// A payload is not a non-empty JSON array.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("byte {offset} of the payload: expected {expected}")]
 pub struct PayloadError {
-    /// Counted from 0.
+    /// The zero-based byte offset of the problem.
     pub offset: usize,
+    /// A description of what should be at that offset.
     pub expected: &'static str,
 }
 
 impl<'a> Payload<'a> {
-    /// Finds the elements of a JSON array without white space. Whoever reads an element checks that
-    /// it is valid.
+    /// Splits a compact JSON array into its elements. The elements are not validated; that is left
+    /// to the code that decodes them.
     ///
-    /// Two different payloads never have the same elements. Otherwise both would fit the same
-    /// entry.
+    /// Splitting is injective: two different payloads never yield the same elements, or both would
+    /// match the same entry.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, PayloadError> {
         let expect = |offset, expected| PayloadError { offset, expected };
         let content = bytes.strip_prefix(b"[").ok_or_else(|| expect(0, "["))?;
@@ -61,17 +63,18 @@ impl<'a> Payload<'a> {
         Ok(Self(elements))
     }
 
-    /// There is at least one.
+    /// Returns the elements, of which there is at least one.
     pub fn elements(&self) -> &[&'a [u8]] {
         &self.0
     }
 
-    /// The root of the tree whose leaves are the elements (RFC 6962, section 2.1).
+    /// Returns the root of the Merkle tree whose leaves are the elements (RFC 6962, section 2.1).
     pub fn root(&self) -> Digest {
         root(&self.0)
     }
 
-    /// Leads from the element at `index` to the root. `None` if there is no such element.
+    /// Returns the Merkle path from the element at `index` up to the root, or `None` if `index` is
+    /// out of range.
     pub(crate) fn path(&self, mut index: usize) -> Option<Vec<Sibling>> {
         self.0.get(index)?;
         let mut elements = self.0.as_slice();
@@ -92,6 +95,7 @@ impl<'a> Payload<'a> {
     }
 }
 
+/// Computes the RFC 6962 Merkle tree hash of `elements`.
 pub(crate) fn root(elements: &[&[u8]]) -> Digest {
     match elements {
         [] => TreeHead::EMPTY.root,
@@ -103,15 +107,15 @@ pub(crate) fn root(elements: &[&[u8]]) -> Digest {
     }
 }
 
-/// Splits after the largest power of two below the length, as RFC 6962 does.
+/// Splits at the largest power of two below the length, as RFC 6962 specifies.
 fn split<T>(elements: &[T]) -> (&[T], &[T]) {
     elements.split_at(elements.len().next_power_of_two() / 2)
 }
 
-/// The hash beside a node on the way to the root, and its side.
+/// One step of a Merkle path: the sibling's hash, and the side it is on.
 ///
-/// An entry doesn't say how many elements its payload has. So an index and a size, which other
-/// Merkle proofs have instead of sides, could be false here.
+/// Other Merkle proofs derive the sides from an index and a tree size. An entry doesn't commit to
+/// its payload's element count, so here those numbers could be false.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sibling {
     Left(Digest),
@@ -119,7 +123,7 @@ pub(crate) enum Sibling {
 }
 
 impl Sibling {
-    /// The hash of the node above this one and `node`.
+    /// Returns the hash of the parent of `node` and this sibling.
     pub(crate) fn parent(self, node: Digest) -> Digest {
         match self {
             Self::Left(left) => node_hash(left, node),
@@ -128,7 +132,7 @@ impl Sibling {
     }
 }
 
-/// Returns the offset of the quotation mark that ends the text which begins at `opening`.
+/// Returns the offset of the quote that closes the JSON string starting at `opening`.
 fn closing_quote(content: &[u8], opening: usize) -> Option<usize> {
     let mut offset = opening + 1;
     loop {
@@ -136,15 +140,17 @@ fn closing_quote(content: &[u8], opening: usize) -> Option<usize> {
         if content.get(offset) == Some(&b'"') {
             return Some(offset);
         }
-        // The character after a backslash doesn't end the text.
+        // Skip the backslash and the escaped character, which can't close the string.
         offset += 2;
     }
 }
 
-/// Looks at eight bytes at once, because most bytes of a payload are in texts.
+/// Returns the offset of the first quote or backslash. Scans eight bytes at a time, because most of
+/// a payload is strings.
 fn find_quote_or_backslash(bytes: &[u8]) -> Option<usize> {
     let repeated = |byte| u64::from_le_bytes([byte; 8]);
-    // Sets the highest bit of the first byte that is zero, and no bit before it (Hacker's Delight, section 6-1).
+    // Sets the high bit of the first zero byte, and no bit before it (Hacker's Delight, section
+    // 6-1).
     let mark_zero = |word: u64| word.wrapping_sub(repeated(1)) & !word & repeated(0x80);
     let (words, rest) = bytes.as_chunks();
     for (index, word) in words.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! Positions of entries in the log.
+//! [`Position`], the sequence number by which stores, signers and proofs refer to an entry of the
+//! event log.
 
 use std::fmt;
 
@@ -6,36 +7,40 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::MAX_INTEGER;
 
-/// The place of an entry in the log. The first entry has 1, and there are no gaps.
+/// The sequence number of an entry in the log. Positions start at 1 and have no gaps.
 ///
-/// [`Position::START`] (0) is before the first entry: the head of an empty log, or of a reader that
-/// has read nothing.
+/// [`Position::START`] (0) precedes the first entry. It is the head of an empty log, and the cursor
+/// of a reader that has read nothing.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(try_from = "u64", into = "u64")]
 pub struct Position(u64);
 
+/// A number is outside the range of a [`Position`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a position: expected 0 to {MAX_INTEGER} (2^53-1)")]
+#[error("invalid log position: expected 0 to {MAX_INTEGER} (2^53-1)")]
 pub struct PositionError;
 
 impl Position {
+    /// The position before the first entry, 0.
     pub const START: Self = Self(0);
+    /// The position of the first entry, 1.
     pub const FIRST: Self = Self(1);
-    /// The last position that a log can have, 2^53-1.
+    /// The highest possible position, 2^53-1.
     pub const LAST: Self = Self(MAX_INTEGER);
 
-    /// Accepts 0 to 2^53-1.
+    /// Creates a position, or returns `None` if it exceeds [`Self::LAST`].
     pub const fn new(position: u64) -> Option<Self> {
         if position <= MAX_INTEGER { Some(Self(position)) } else { None }
     }
 
+    /// Returns the position as an integer.
     pub const fn get(self) -> u64 {
         self.0
     }
 
-    /// `None` if the log is full.
+    /// Returns the following position, or `None` for [`Self::LAST`].
     pub const fn next(self) -> Option<Self> {
         match self.0.checked_add(1) {
             Some(next) => Self::new(next),
@@ -43,7 +48,7 @@ impl Position {
         }
     }
 
-    /// `None` at the start.
+    /// Returns the preceding position, or `None` for [`Self::START`].
     pub const fn previous(self) -> Option<Self> {
         match self.0.checked_sub(1) {
             Some(previous) => Some(Self(previous)),
@@ -66,7 +71,7 @@ impl TryFrom<u64> for Position {
     }
 }
 
-/// For databases, whose integers are signed.
+/// Converts from a database integer, which is signed.
 impl TryFrom<i64> for Position {
     type Error = PositionError;
 

@@ -1,9 +1,13 @@
-//! A receipt (C2SP tlog-proof): an entry with its payload, and a proof that it is in a log that
-//! witnesses cosigned. [`Receipt::verify`] checks all of it.
+//! Receipts (C2SP tlog-proof): self-contained proofs that an entry is in the log, for a verifier
+//! that doesn't have the log.
 //!
-//! The line `extra` is the base64 of these lines: the entry, and its payload. If the receipt shows
-//! only the command or one event, this stands there instead of the payload. Then follow the hashes
-//! that lead from it to `payload_root`, each as `left HASH` or `right HASH`.
+//! A receipt holds an entry, its payload (the command and its events), an inclusion proof, and a
+//! checkpoint (signed tree head) cosigned by witnesses. [`Receipt::verify`] checks all of them.
+//!
+//! The `extra` line is the base64 of two lines: the entry and its payload. A receipt can instead
+//! disclose a single *element* of the payload, the command or one event. That element then replaces
+//! the payload, and is followed by its Merkle path to `payload_root`, one `left HASH` or
+//! `right HASH` per line.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,27 +25,29 @@ use crate::position::Position;
 use crate::tree::{MAX_PROOF_HASHES, ProofError, verify_inclusion};
 
 const HEADER: &str = "c2sp.org/tlog-proof@v1";
-/// In bytes: the base64 of an entry and its payload with their newlines, the checkpoint, and room
-/// for the other lines.
+/// The maximum size of a receipt in bytes: the base64 of an entry and its payload with their
+/// newlines, the checkpoint, and room for the other lines.
 pub const RECEIPT_LIMIT: usize =
     (ENTRY_LIMIT + PAYLOAD_LIMIT + 2).div_ceil(3) * 4 + NOTE_LIMIT + 4096;
 
-/// An unverified receipt.
+/// A parsed but unverified receipt. See [`Self::verify`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt {
     extra: Extra,
+    /// The entry's leaf index in the log's tree.
     index: u64,
+    /// The inclusion proof.
     path: Vec<Digest>,
     checkpoint: Note,
 }
 
-/// The content of the line `extra`: an entry, and as much of its payload as the receipt shows.
+/// The decoded `extra` line: an entry, and the part of its payload that the receipt discloses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Extra {
     entry: Vec<u8>,
     payload_or_element: Vec<u8>,
-    /// The hashes that lead from the element to the payload's root. Empty if the receipt shows the
-    /// whole payload.
+    /// The Merkle path from the element to the payload's root. Empty if the whole payload is
+    /// disclosed.
     siblings: Vec<Sibling>,
 }
 
@@ -54,54 +60,72 @@ pub struct CheckedReceipt {
     checkpoint: WitnessedCheckpoint,
 }
 
+/// Why a receipt can't be parsed or built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
-    #[error("a receipt has at most {RECEIPT_LIMIT} bytes")]
+    /// The receipt exceeds [`RECEIPT_LIMIT`].
+    #[error("a receipt may have at most {RECEIPT_LIMIT} bytes")]
     TooLong,
-    #[error("the first line of a receipt is '{HEADER}'")]
+    /// The first line is not the tlog-proof header.
+    #[error("the first line of a receipt must be '{HEADER}'")]
     Header,
+    /// The `extra` line is malformed, or the entry or payload is too long or contains a newline.
     #[error(
-        "the second line of a receipt is 'extra' and the base64 of an entry and its payload, or of \
-         one element of it and the hashes that lead to 'payload_root'"
+    "the second line of a receipt must be 'extra' and the base64 of an entry and its payload, \
+    or of an entry, one payload element and its path to 'payload_root'"
     )]
     Extra,
-    #[error("the third line of a receipt is 'index' and a decimal")]
+    /// The `index` line is missing or malformed.
+    #[error("the third line of a receipt must be 'index' and a decimal")]
     Index,
-    #[error("line {line} of the inclusion proof is not the base64 of 32 bytes, or one too many")]
+    /// The inclusion proof has a malformed hash, or too many hashes.
+    #[error("line {line} of the inclusion proof is not 32 bytes in base64, or the proof is too long")]
     Path {
-        /// Counted from 1.
-        line: usize,
+    /// The line number within the proof, starting at 1.
+    line: usize,
     },
-    #[error("an empty line stands between the inclusion proof and the checkpoint")]
+    /// The blank line after the inclusion proof is missing.
+    #[error("an empty line must separate the inclusion proof from the checkpoint")]
     Shape,
+    /// The checkpoint is not a well-formed signed note.
     #[error(transparent)]
     Note(#[from] NoteError),
 }
 
-/// What is wrong with a receipt.
+/// Why a well-formed receipt failed verification.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnprovenReceipt {
-    #[error("the receipt's checkpoint does not count: {0}")]
+    /// The checkpoint doesn't satisfy the witness policy.
+    #[error("the receipt's checkpoint is not accepted: {0}")]
     Checkpoint(#[from] WitnessedCheckpointError),
+    /// The entry is not in canonical form.
     #[error("the receipt's entry is malformed: {0}")]
     Entry(#[from] EntryError),
-    #[error("the receipt's entry has the position {position}, its proof is of index {index}")]
+    /// The proof's index doesn't match the entry's position.
+    #[error("the receipt's entry has position {position}, but its proof is for index {index}")]
     Position {
+        /// The position stated in the entry.
         position: Position,
-        /// Must be the position minus one.
+        /// The proof's leaf index, which must be the position minus one.
         index: u64,
     },
+    /// The payload can't be split into elements.
     #[error("the receipt's payload is malformed: {0}")]
     MalformedPayload(#[from] PayloadError),
-    #[error("the receipt's payload has root {actual}, its entry says {expected}")]
+    /// The disclosed payload or element doesn't hash to the entry's `payload_root`.
+    #[error("the receipt's payload has root {actual}, but its entry commits to {expected}")]
     Payload { expected: Digest, actual: Digest },
+    /// The inclusion proof doesn't lead from the entry to the checkpoint's root.
     #[error("the receipt's entry is not in the checkpoint's tree: {0}")]
     Inclusion(#[from] ProofError),
 }
 
 impl Receipt {
-    /// `index` is the entry's position minus one. [`Receipt::verify`] checks whether the parts
-    /// match.
+    /// Assembles a receipt that discloses the whole payload. `index` is the entry's position minus
+    /// one, and `path` is its inclusion proof.
+    ///
+    /// Only sizes and framing are checked here. [`Receipt::verify`] checks that the parts match.
     pub fn new(
         entry: Vec<u8>,
         payload: Vec<u8>,
@@ -120,8 +144,11 @@ impl Receipt {
         Ok(Self { extra, index, path, checkpoint })
     }
 
-    /// The same receipt, but of the payload it shows only the command (`number` 0) or one event
-    /// (from 1). `None` if this receipt doesn't show it together with others.
+    /// Returns a receipt that discloses only one payload element: the command (`number` 0) or one
+    /// event (from 1).
+    ///
+    /// Returns `None` if there is no such element, or if this receipt already discloses only a
+    /// single element.
     pub fn showing_only(&self, number: usize) -> Option<Self> {
         if !self.extra.siblings.is_empty() {
             return None;
@@ -136,7 +163,7 @@ impl Receipt {
         Some(Self { extra, index: self.index, path, checkpoint })
     }
 
-    /// Reads a file with one receipt after the other.
+    /// Parses a concatenation of one or more receipts.
     pub fn read_all(text: &str) -> Result<Vec<Self>, ReceiptError> {
         let next_header = format!("\n{HEADER}\n");
         let mut receipts = Vec::new();
@@ -150,8 +177,8 @@ impl Receipt {
         Ok(receipts)
     }
 
-    /// Checks the signatures of log and witnesses, the entry and its position, its payload, and
-    /// that it is in the tree.
+    /// Verifies the log's and the witnesses' signatures, the entry's encoding and position, its
+    /// payload, and its inclusion in the checkpoint's tree.
     pub fn verify(&self, policy: &WitnessPolicy) -> Result<CheckedReceipt, UnprovenReceipt> {
         let checkpoint = policy.witnessed_checkpoint(&self.checkpoint)?;
         let Extra { entry: entry_bytes, payload_or_element, siblings } = &self.extra;
@@ -177,32 +204,35 @@ impl Receipt {
         Ok(CheckedReceipt { entry, elements, is_whole, checkpoint })
     }
 
-    /// Unverified.
+    /// Returns the checkpoint without verifying it.
     pub const fn checkpoint(&self) -> &Note {
         &self.checkpoint
     }
 }
 
 impl CheckedReceipt {
+    /// Returns the proven entry.
     pub const fn entry(&self) -> &Entry {
         &self.entry
     }
 
-    /// The command and its events, in order, or only one of them.
+    /// Returns the disclosed payload elements: the command and its events in order, or just one of
+    /// them.
     pub fn elements(&self) -> &[Vec<u8>] {
         &self.elements
     }
 
-    /// Whether the receipt shows the command with all its events.
+    /// Returns whether the receipt discloses the command and all of its events.
     pub const fn is_whole(&self) -> bool {
         self.is_whole
     }
 
+    /// Returns the entry's position in the log.
     pub const fn position(&self) -> Position {
         self.entry.position
     }
 
-    /// The checkpoint that covers the entry, with its cosigners.
+    /// Returns the checkpoint that includes the entry, with its cosigners.
     pub const fn checkpoint(&self) -> &WitnessedCheckpoint {
         &self.checkpoint
     }
@@ -211,7 +241,7 @@ impl CheckedReceipt {
 impl FromStr for Receipt {
     type Err = ReceiptError;
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     fn from_str(text: &str) -> Result<Self, ReceiptError> {
         if text.len() > RECEIPT_LIMIT {
             return Err(ReceiptError::TooLong);

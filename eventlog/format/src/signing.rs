@@ -1,5 +1,7 @@
-//! Private keys that sign checkpoints. They are created from a seed, can't be printed or
-//! serialized, and are wiped on drop.
+//! The private keys with which the log signs checkpoints (its tree heads) and witnesses cosign
+//! them.
+//!
+//! Keys are derived from a seed, can't be printed or serialized, and are zeroized on drop.
 
 use ed25519_dalek::Signer as _;
 use ml_dsa::{Keypair as _, MlDsa44, Seed, Signer as _};
@@ -11,34 +13,37 @@ use crate::timestamp::Timestamp;
 use crate::verifier_key::{KeyAlgorithm, KeyError, KeyName, VerifierKey};
 use crate::witness::AcceptedCheckpoint;
 
+/// The length of the seed from which a private key is derived, in bytes.
 pub const SEED_BYTES: usize = 32;
 
+/// Why a checkpoint could not be signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SignError {
-    #[error("the origin of the checkpoint has to have 1 to 255 bytes")]
+    /// The checkpoint's origin (the log's name) doesn't fit in an ML-DSA-44 message.
+    #[error("the checkpoint's origin must be 1 to 255 bytes long")]
     Origin,
-    #[error(
-        "a checkpoint with extension lines is not signed, because not every signature covers them"
-    )]
+    /// The checkpoint has extension lines, which an ML-DSA-44 signature would not cover.
+    #[error("cannot sign a checkpoint with extension lines: not every signature type covers them")]
     Extensions,
-    /// Time 0 means that a cosignature has no time.
+    /// The signing time rounds to 0, which is reserved for cosignatures without a timestamp.
     #[error("cannot sign a checkpoint in the first second of 1970: check the clock")]
     Time,
-    #[error("a new signature is not valid: the memory or processor of this host is faulty")]
+    /// Signing failed, or the new signature did not verify.
+    #[error("a new signature failed verification: this host's memory or processor may be faulty")]
     Fault,
 }
 
 /// A private key for one algorithm.
 ///
-/// ML-DSA-44 signs deterministically (FIPS 204, section 3.4), because this crate has no randomness.
-/// The hedged variant protects against faults during signing. Here, every new signature is verified
-/// instead.
+/// ML-DSA-44 signing is deterministic (FIPS 204, section 3.4), because this crate has no source of
+/// randomness. The hedged variant would protect against faults during signing; instead, every new
+/// signature is verified before it is returned.
 pub(crate) struct SigningKey {
     secret: Secret,
     verifier: VerifierKey,
 }
 
-/// Both types wipe themselves on drop (feature `zeroize` of their crates).
+/// Both key types zeroize themselves on drop, through their crates' `zeroize` feature.
 enum Secret {
     Ed25519(Box<ed25519_dalek::SigningKey>),
     MlDsa44(Box<ml_dsa::SigningKey<MlDsa44>>),
@@ -70,7 +75,7 @@ impl SigningKey {
         &self.verifier
     }
 
-    /// `at` is rounded down to seconds.
+    /// Signs a checkpoint and verifies the result. `at` is rounded down to whole seconds.
     pub(crate) fn sign(
         &self,
         checkpoint: &Checkpoint,
@@ -106,7 +111,8 @@ impl Secret {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError> {
         match self {
             Self::Ed25519(key) => Ok(key.sign(message).to_bytes().to_vec()),
-            // The context is empty (FIPS 204, section 5.2), as in C2SP tlog-cosignature.
+            // The context string is empty (FIPS 204, section 5.2), as C2SP tlog-cosignature
+            // specifies.
             Self::MlDsa44(key) => {
                 let signature = key.try_sign(message).map_err(|_| SignError::Fault)?;
                 Ok(signature.encode().to_vec())
@@ -115,27 +121,31 @@ impl Secret {
     }
 }
 
-/// The private key of a witness. It can't be printed or serialized, and is wiped on drop.
+/// A witness's private key. It can't be printed or serialized, and is zeroized on drop.
 pub struct WitnessKey(SigningKey);
 
 impl WitnessKey {
-    /// An Ed25519 key (cosignature/v1, type 0x04). Signed messages don't contain the witness's
-    /// name, so each witness needs its own key.
+    /// Derives an Ed25519 key (`cosignature/v1`, type 0x04).
+    ///
+    /// The signed message doesn't include the witness's name, so witnesses must not share a key.
     pub fn ed25519(name: KeyName, seed: &[u8; SEED_BYTES]) -> Result<Self, KeyError> {
         SigningKey::new(name, KeyAlgorithm::Ed25519Cosignature, seed).map(Self)
     }
 
-    /// An ML-DSA-44 key (type 0x06).
+    /// Derives an ML-DSA-44 key (type 0x06).
     pub fn ml_dsa_44(name: KeyName, seed: &[u8; SEED_BYTES]) -> Result<Self, KeyError> {
         SigningKey::new(name, KeyAlgorithm::MlDsa44Cosignature, seed).map(Self)
     }
 
+    /// Returns the public key.
     pub const fn verifier(&self) -> &VerifierKey {
         self.0.verifier()
     }
 
-    /// Cosigns a checkpoint. The caller must first write the checkpoint's head to disk, because a
-    /// witness that forgets what it signed can be made to sign another history.
+    /// Cosigns a checkpoint.
+    ///
+    /// The caller must first store the checkpoint's head durably. A witness that loses track of
+    /// what it signed can be made to cosign a fork.
     pub fn cosign(
         &self,
         accepted: &AcceptedCheckpoint,
@@ -192,7 +202,7 @@ mod tests {
         assert_eq!(key.secret.sign(&[0x72]).unwrap(), signature);
     }
 
-    /// Finds out whether a type implements `Debug`: then the inherent constant hides the trait's.
+    /// Detects whether `T` implements `Debug`: if so, the inherent constant shadows the trait's.
     struct Probe<T>(PhantomData<T>);
 
     trait Silent {
@@ -208,7 +218,7 @@ mod tests {
     #[test]
     fn private_keys_cannot_be_printed() {
         let printing = [
-            // This one can be printed, which shows that the test works.
+            // A positive control: this type does implement `Debug`.
             Probe::<VerifierKey>::PRINTS,
             Probe::<SigningKey>::PRINTS,
             Probe::<Secret>::PRINTS,
@@ -220,7 +230,7 @@ mod tests {
 
     #[test]
     fn private_keys_are_wiped_when_dropped() {
-        // The compiler checks it.
+        // Checked at compile time.
         fn wiped<T: ZeroizeOnDrop>() {}
         wiped::<ed25519_dalek::SigningKey>();
         wiped::<ml_dsa::SigningKey<MlDsa44>>();

@@ -1,4 +1,6 @@
-//! A time in UTC with microseconds, and its text form.
+//! [`Timestamp`], the UTC time with microsecond precision used throughout the log.
+//!
+//! Timestamps are part of hashed entries, so each has exactly one text form.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,46 +10,50 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 const MICROS_PER_SECOND: u64 = 1_000_000;
 const SECONDS_PER_DAY: u64 = 86_400;
-/// In 400 years, a whole cycle of the Gregorian calendar.
+/// The number of days in 400 years, one full cycle of the Gregorian calendar.
 const DAYS_PER_ERA: u64 = 146_097;
-/// From 0000-03-01 to 1970-01-01. Cycles start in March, so that leap days are at the end of a
-/// year.
+/// The number of days from 0000-03-01 to 1970-01-01. Years are counted from March, so that a leap
+/// day falls at the end.
 const DAYS_TO_EPOCH: u64 = 719_468;
 
 /// Microseconds since 1970-01-01T00:00:00Z, up to the end of the year 9999.
 ///
-/// As text it has exactly one form (RFC 3339, section 5.6): `2026-11-22T17:18:00.000000Z`. Leap
-/// seconds can't be written.
+/// Its only text form is the RFC 3339 (section 5.6) profile `2026-11-22T17:18:00.000000Z`. Leap
+/// seconds can't be represented.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(u64);
 
+/// A string is not a [`Timestamp`] in canonical form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not a time: expected the form 2026-11-22T17:18:00.000000Z, from 1970 to 9999, in UTC")]
 pub struct TimestampError;
 
 impl Timestamp {
+    /// The Unix epoch, 1970-01-01T00:00:00.000000Z.
     pub const EPOCH: Self = Self(0);
-    /// 9999-12-31T23:59:59.999999Z.
+    /// The latest representable time, 9999-12-31T23:59:59.999999Z.
     pub const MAX: Self = Self(253_402_300_799_999_999);
-    /// In bytes.
+    /// The length of the text form, in bytes.
     pub(crate) const TEXT_LEN: usize = 27;
 
-    /// Later times than [`Timestamp::MAX`] become [`Timestamp::MAX`].
+    /// Creates a timestamp from microseconds since the Unix epoch, saturating at
+    /// [`Timestamp::MAX`].
     pub const fn from_micros(micros: u64) -> Self {
         if micros <= Self::MAX.0 { Self(micros) } else { Self::MAX }
     }
 
+    /// Returns the microseconds since the Unix epoch.
     pub const fn micros(self) -> u64 {
         self.0
     }
 
-    /// At most [`Timestamp::MAX`].
+    /// Adds `seconds`, saturating at [`Timestamp::MAX`].
     #[must_use]
     pub const fn plus_seconds(self, seconds: u64) -> Self {
         Self::from_micros(self.0.saturating_add(seconds.saturating_mul(MICROS_PER_SECOND)))
     }
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     pub(crate) fn from_text(text: &[u8]) -> Result<Self, TimestampError> {
         let text: &[u8; Self::TEXT_LEN] = text.try_into().map_err(|_| TimestampError)?;
         let separators =
@@ -95,9 +101,11 @@ fn days_of_month(year: u64, month: u64) -> u64 {
     }
 }
 
-/// Howard Hinnant's algorithm `days_from_civil`. It counts years from March, so that the leap day is
-/// the last day of a year. March to July have 153 days, and so have August to December. Saturates,
-/// because the caller checks the date later.
+/// Howard Hinnant's `days_from_civil` algorithm.
+///
+/// It counts years from March, so that the leap day is the last day of a year. March to July and
+/// August to December each have 153 days. It saturates on an invalid date, which the caller
+/// rejects.
 fn days_since_epoch(year: u64, month: u64, day: u64) -> u64 {
     let year = if month <= 2 { year.saturating_sub(1) } else { year };
     let month = if month <= 2 { month + 9 } else { month - 3 };
@@ -106,14 +114,14 @@ fn days_since_epoch(year: u64, month: u64, day: u64) -> u64 {
     (before_year + before_month + day).saturating_sub(DAYS_TO_EPOCH + 1)
 }
 
-/// Year, month and day. The inverse of [`days_since_epoch`], also by Howard Hinnant
-/// (`civil_from_days`).
+/// Returns the year, month and day. This is Howard Hinnant's `civil_from_days`, the inverse of
+/// [`days_since_epoch`].
 fn date_of(days_since_epoch: u64) -> (u64, u64, u64) {
     let shifted = days_since_epoch + DAYS_TO_EPOCH;
     let era = shifted / DAYS_PER_ERA;
     let day_of_era = shifted % DAYS_PER_ERA;
-    // Without leap days, each year has 365 days. There is one in 4 years, but none in the 100th,
-    // except in the 400th.
+    // Remove the leap days (every 4th year, except every 100th, except every 400th), so that each
+    // year has 365 days.
     let year_of_era =
         (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
@@ -141,7 +149,7 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// Times before 1970 become [`Timestamp::EPOCH`].
+/// Clamps times before 1970 to [`Timestamp::EPOCH`].
 impl From<SystemTime> for Timestamp {
     fn from(time: SystemTime) -> Self {
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();

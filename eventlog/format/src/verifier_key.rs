@@ -1,6 +1,8 @@
-//! A public key that verifies signatures of notes, and its text form, the vkey (C2SP signed-note). A
-//! note is a text with signature lines, such as a checkpoint. Each line names its key.
-//! Ed25519 signatures are verified strictly.
+//! Public keys that verify the signatures on notes, and their text form, the *vkey* (C2SP
+//! signed-note).
+//!
+//! A *note* is a text, such as a checkpoint, followed by signature lines that each identify a key
+//! by name and ID. Ed25519 signatures are checked with strict verification.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,17 +17,18 @@ use crate::checkpoint::Checkpoint;
 use crate::cosignature::{self, cosignature_v1, cosigned_message};
 use crate::note::{KeyId, Note, NoteSignature};
 
-/// What a key signs, and with which algorithm. C2SP signed-note calls it the signature type.
+/// A key's algorithm and message format, which C2SP signed-note calls the signature type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyAlgorithm {
-    /// 0x01: signs the text of a note.
+    /// Type 0x01: an Ed25519 signature over a note's text.
     Ed25519,
-    /// 0x04: cosigns a checkpoint with a time (C2SP tlog-cosignature).
+    /// Type 0x04: a timestamped Ed25519 cosignature of a checkpoint (C2SP tlog-cosignature).
     Ed25519Cosignature,
-    /// 0x06: cosigns a checkpoint with a time (C2SP tlog-cosignature).
+    /// Type 0x06: a timestamped ML-DSA-44 cosignature of a checkpoint (C2SP tlog-cosignature).
     MlDsa44Cosignature,
 }
 
+/// A named public key of a log or a witness. Parses from and displays as a vkey.
 #[derive(Clone)]
 pub struct VerifierKey {
     name: KeyName,
@@ -41,36 +44,46 @@ enum PublicKey {
     MlDsa44(Arc<ml_dsa::VerifyingKey<MlDsa44>>),
 }
 
+/// Why a public key or vkey is invalid.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
+    /// The key's name is invalid.
     #[error(transparent)]
     Name(#[from] KeyNameError),
+    /// The string doesn't have the three parts of a vkey, or the last is not valid base64.
     #[error("a key is written <name>+<8 hexadecimal digits>+<base64 of type and key>")]
     Shape,
+    /// The key ID in the vkey doesn't match the one computed from the name and key.
     #[error("the key {name} has the id {expected}, not {actual}")]
     Id { name: KeyName, expected: KeyId, actual: String },
+    /// The signature type is not a [`KeyAlgorithm`].
     #[error("keys of type {actual:#04x} are not supported: expected 0x01, 0x04 or 0x06")]
     Algorithm { actual: u8 },
+    /// The key has the wrong length for its algorithm.
     #[error(
         "a key of type {:#04x} has {} bytes, this has {actual}",
         .algorithm.byte(), .algorithm.key_bytes()
     )]
     Length { algorithm: KeyAlgorithm, actual: usize },
-    /// Not a point of the curve, or a point for which anybody can sign.
+    /// The key is not a curve point, or is a small-order point for which signatures can be forged.
     #[error("the 32 bytes are not a safe Ed25519 key")]
     Weak,
 }
 
-/// A signature line names a known key, but the signature is not valid. The whole note must be
-/// refused (C2SP signed-note, "Signatures").
+/// A signature line identifies a known key, but the signature is invalid. The whole note must then
+/// be rejected (C2SP signed-note, "Signatures").
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the signature of {name} ({id}) is not valid: the note was changed or forged")]
 pub struct WrongSignature {
+    /// The key's name.
     pub name: KeyName,
+    /// The key's ID.
     pub id: KeyId,
 }
 
 impl KeyAlgorithm {
+    /// Returns the signature type byte used in vkeys and key IDs.
     pub const fn byte(self) -> u8 {
         match self {
             Self::Ed25519 => 0x01,
@@ -79,7 +92,7 @@ impl KeyAlgorithm {
         }
     }
 
-    /// The length of a public key.
+    /// Returns the length of a public key, in bytes.
     pub const fn key_bytes(self) -> usize {
         match self {
             Self::Ed25519 | Self::Ed25519Cosignature => 32,
@@ -98,7 +111,12 @@ impl KeyAlgorithm {
 }
 
 impl VerifierKey {
-    /// `bytes` has 32 bytes for Ed25519, and 1312 for ML-DSA-44.
+    /// Creates a key from its raw bytes, 32 for Ed25519 or 1,312 for ML-DSA-44, and computes its
+    /// ID.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyError::Length`] for the wrong length, or [`KeyError::Weak`] for an unsafe Ed25519 key.
     pub fn new(name: KeyName, algorithm: KeyAlgorithm, bytes: &[u8]) -> Result<Self, KeyError> {
         let length = KeyError::Length { algorithm, actual: bytes.len() };
         let public = match algorithm {
@@ -121,31 +139,35 @@ impl VerifierKey {
         Ok(Self { name, id: KeyId([a, b, c, d]), algorithm, bytes: bytes.into(), public })
     }
 
-    /// Its signature lines contain this name.
+    /// Returns the name that appears in this key's signature lines.
     pub const fn name(&self) -> &KeyName {
         &self.name
     }
 
-    /// Its signature lines contain this id.
+    /// Returns the ID that prefixes this key's signatures.
     pub const fn id(&self) -> KeyId {
         self.id
     }
 
+    /// Returns the key's signature type.
     pub const fn algorithm(&self) -> KeyAlgorithm {
         self.algorithm
     }
 
+    /// Returns the raw public key, without the type byte.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Whether a signature line says that this key made it.
+    /// Returns whether a signature line carries this key's name and ID. Does not verify it.
     pub fn is_named_by(&self, signature: &NoteSignature) -> bool {
         signature.id() == self.id && signature.name() == self.name.as_str()
     }
 
-    /// Verifies one signature of a text. Returns the time in it (POSIX seconds), or 0 if its type
-    /// has none. Cosignatures are only valid for checkpoints.
+    /// Verifies one signature over `text`, and returns its timestamp in POSIX seconds, or 0 if its
+    /// type has none.
+    ///
+    /// A cosignature is valid only if `text` is a checkpoint.
     pub fn verify(&self, text: &str, signature: &NoteSignature) -> Result<u64, WrongSignature> {
         let wrong = || WrongSignature { name: self.name.clone(), id: self.id };
         if !self.is_named_by(signature) {
@@ -154,8 +176,8 @@ impl VerifierKey {
         self.verify_signature(text, signature.bytes()).ok_or_else(wrong)
     }
 
-    /// Verifies the signatures of a note that name this key. Returns their newest time, or `None`
-    /// if there is no such signature.
+    /// Verifies every signature on `note` that is attributed to this key. Returns the latest of
+    /// their timestamps, or `None` if there are no such signatures.
     pub fn signed(&self, note: &Note) -> Result<Option<u64>, WrongSignature> {
         let mut newest = None;
         for signature in note.signatures().iter().filter(|line| self.is_named_by(line)) {
@@ -198,7 +220,8 @@ fn verify_ed25519(
     key.verify_strict(message, &signature).ok()
 }
 
-/// The context is empty (FIPS 204, section 5.3), as in C2SP tlog-cosignature.
+/// Verifies with an empty context string (FIPS 204, section 5.3), as C2SP tlog-cosignature
+/// specifies.
 fn verify_ml_dsa_44(
     key: &ml_dsa::VerifyingKey<MlDsa44>,
     message: &[u8],
@@ -216,7 +239,7 @@ impl PartialEq for VerifierKey {
 
 impl Eq for VerifierKey {}
 
-/// The vkey: `<name>+<id>+<base64 of type and key>`.
+/// Formats the key as a vkey: `<name>+<id>+<base64 of type and key>`.
 impl fmt::Display for VerifierKey {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let key = [&[self.algorithm.byte()], &*self.bytes].concat();
@@ -233,7 +256,7 @@ impl fmt::Debug for VerifierKey {
 impl FromStr for VerifierKey {
     type Err = KeyError;
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     fn from_str(vkey: &str) -> Result<Self, KeyError> {
         let mut parts = vkey.splitn(3, '+');
         let mut next = || parts.next().ok_or(KeyError::Shape);
@@ -252,18 +275,21 @@ impl FromStr for VerifierKey {
     }
 }
 
-/// In bytes. ML-DSA-44 messages contain the length in one byte.
+/// The maximum length of a key name in bytes, because ML-DSA-44 messages encode it in one byte.
 pub const KEY_NAME_LIMIT: usize = 255;
 
-/// 1 to 255 bytes without white space, `+` and control characters.
+/// The name of a log's or witness's key: 1 to 255 bytes without whitespace, `+` or control
+/// characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyName(String);
 
+/// A string is not a valid [`KeyName`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a key's name has 1 to 255 bytes, without white space, '+' and control characters")]
+#[error("a key's name must be 1 to 255 bytes without whitespace, '+' or control characters")]
 pub struct KeyNameError;
 
 impl KeyName {
+    /// Validates `name` and wraps it.
     pub fn new(name: &str) -> Result<Self, KeyNameError> {
         if name.len() > KEY_NAME_LIMIT || !is_name(name) {
             return Err(KeyNameError);
@@ -271,12 +297,14 @@ impl KeyName {
         Ok(Self(name.to_owned()))
     }
 
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// Whether a signature line can contain this name. Names of other logs can be longer than ours.
+/// Returns whether `name` is allowed in a signature line. There is no length check, because other
+/// logs may use longer names than ours.
 pub(crate) fn is_name(name: &str) -> bool {
     let forbidden = |c: char| c.is_whitespace() || c < ' ' || c == '+';
     !name.is_empty() && !name.contains(forbidden)

@@ -1,6 +1,10 @@
-//! Decides whether a witness cosigns a checkpoint (C2SP tlog-witness). It cosigns only what continues
-//! the last checkpoint that it cosigned of the same log, so a log can't get its cosignature for two
-//! histories. The caller must store the last cosigned head of each log on disk, under a lock.
+//! The witness side of the C2SP tlog-witness protocol: the `add-checkpoint` request, and the
+//! decision whether to cosign.
+//!
+//! A witness cosigns a log's checkpoint (signed tree head) only if it extends the last one that it
+//! cosigned for that log, so the log can't obtain its cosignature on two forks. This module is
+//! stateless: the caller must durably store each log's last cosigned head, and serialize requests
+//! with a lock.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,55 +18,68 @@ use crate::log_keys::{LogSignatureError, LogVerifier};
 use crate::note::{Note, NoteError};
 use crate::tree::{MAX_PROOF_HASHES, ProofError, TreeHead, verify_consistency};
 
-/// The content type of the response to a conflict.
+/// The content type of a 409 Conflict response, whose body is the witness's last cosigned size.
 pub const SIZE_CONTENT_TYPE: &str = "text/x.tlog.size";
 
-/// The body of the request `add-checkpoint`.
+/// The body of an `add-checkpoint` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddCheckpoint {
-    /// The size that the witness cosigned last, as far as the sender knows.
+    /// The tree size that the sender believes the witness last cosigned.
     pub old: u64,
-    /// The consistency proof from `old` to the checkpoint.
+    /// The consistency proof from size `old` to the checkpoint.
     pub proof: Vec<Digest>,
     /// The checkpoint with the log's signatures.
     pub checkpoint: Note,
 }
 
-/// Why a request is malformed (status 400).
+/// Why a request body is malformed (HTTP 400).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    #[error("the request begins with 'old <size>'")]
+    /// The first line is not `old` followed by a size.
+    #[error("the request must begin with 'old <size>'")]
     Old,
-    #[error("line {line} of the consistency proof is not the base64 of 32 bytes")]
+    /// A line of the consistency proof is not a base64-encoded hash.
+    #[error("line {line} of the consistency proof is not 32 bytes in base64")]
     Proof {
-        /// Counted from 1.
-        line: usize,
+    /// The line number within the proof, starting at 1.
+    line: usize,
     },
-    #[error("a consistency proof has at most {MAX_PROOF_HASHES} lines")]
+    /// The consistency proof has too many hashes.
+    #[error("a consistency proof may have at most {MAX_PROOF_HASHES} lines")]
     TooLong,
-    #[error("an empty line stands between the proof and the checkpoint")]
+    /// The blank line after the proof is missing.
+    #[error("an empty line must separate the proof from the checkpoint")]
     Shape,
+    /// The checkpoint is not a well-formed signed note.
     #[error(transparent)]
     Note(#[from] NoteError),
 }
 
+/// Why a witness refuses to cosign. [`Self::status`] and [`Self::body`] give the HTTP response.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WitnessRefusal {
+    /// The note's text is not a checkpoint.
     #[error("the request's note is not a checkpoint: {0}")]
     Malformed(CheckpointError),
+    /// The checkpoint belongs to a log that this witness doesn't know.
     #[error("this witness does not watch the log {origin}")]
     UnknownOrigin { origin: String },
-    /// A signature of the log is missing or invalid.
+    /// One of the log's signatures is missing or invalid, or the checkpoint has extension lines.
     #[error("the checkpoint lacks a valid signature of its log: {0}")]
     Signature(LogSignatureError),
-    #[error("the proof starts at size {old}, the checkpoint has only {new}")]
+    /// The request's `old` size exceeds the checkpoint's size.
+    #[error("the proof starts at size {old}, but the checkpoint's size is only {new}")]
     OldLarger { old: u64, new: u64 },
+    /// The request's `old` size is not the size that the witness last cosigned. The sender should
+    /// retry with a proof from `size`.
     #[error("this witness last cosigned size {size}: prove from there")]
     Conflict {
-        /// 0 if it hasn't cosigned anything yet.
+        /// The last cosigned size, or 0 if the witness has cosigned nothing yet.
         size: u64,
     },
-    /// If the log signed this checkpoint, it is evidence of a fork.
+    /// The consistency proof failed. Since the log signed this checkpoint, it may be evidence of a
+    /// fork.
     #[error("the checkpoint does not continue the one cosigned before: {0}")]
     Inconsistent(ProofError),
 }
@@ -75,7 +92,7 @@ pub struct AcceptedCheckpoint {
 }
 
 impl WitnessRefusal {
-    /// The HTTP status that the protocol defines.
+    /// Returns the HTTP status code that the protocol specifies.
     pub const fn status(&self) -> u16 {
         match self {
             Self::UnknownOrigin { .. } => 404,
@@ -86,7 +103,8 @@ impl WitnessRefusal {
         }
     }
 
-    /// The response's body: the size after a conflict ([`SIZE_CONTENT_TYPE`]), otherwise the error.
+    /// Returns the response body: the last cosigned size for a conflict ([`SIZE_CONTENT_TYPE`]),
+    /// and otherwise the error message.
     pub fn body(&self) -> String {
         match self {
             Self::Conflict { size } => format!("{size}\n"),
@@ -100,25 +118,28 @@ impl WitnessRefusal {
 }
 
 impl AcceptedCheckpoint {
-    /// The caller must store this before it cosigns.
+    /// Returns the tree head, which the caller must store durably before cosigning.
     pub const fn head(&self) -> TreeHead {
         self.checkpoint.head()
     }
 
+    /// Returns the checkpoint body.
     pub const fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
+    /// Returns the signed note as it was submitted.
     pub const fn note(&self) -> &Note {
         &self.note
     }
 }
 
-/// Checks whether a witness may cosign. `last` is what it cosigned last for this log.
+/// Decides whether a witness may cosign the request's checkpoint. `last` is the head that it last
+/// cosigned for this log.
 ///
-/// The order of checks is that of C2SP tlog-witness, because it determines the status code. The
-/// caller must store the new head before it cosigns, and must not handle another request in
-/// between.
+/// The checks run in the order that C2SP tlog-witness specifies, because the order determines the
+/// status code. The caller must store the new head before cosigning, and must not handle another
+/// request in between.
 pub fn accept(
     last: Option<TreeHead>,
     log: &LogVerifier,
@@ -149,7 +170,8 @@ pub fn accept(
 }
 
 impl AddCheckpoint {
-    /// The log's name. `None` if the note is not a checkpoint.
+    /// Returns the log's name from the first line of the unverified checkpoint, or `None` if that
+    /// line is empty.
     pub fn origin(&self) -> Option<&str> {
         self.checkpoint.text().split('\n').next().filter(|origin| !origin.is_empty())
     }
@@ -158,7 +180,7 @@ impl AddCheckpoint {
 impl FromStr for AddCheckpoint {
     type Err = RequestError;
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     fn from_str(body: &str) -> Result<Self, RequestError> {
         let (old, mut rest) = body.split_once('\n').ok_or(RequestError::Old)?;
         let old = old.strip_prefix("old ").and_then(decimal).ok_or(RequestError::Old)?;

@@ -1,5 +1,8 @@
-//! The text form of witness policies (C2SP tlog-policy). Its lines name the keys of logs, the
-//! witnesses, groups of them, and which witness or group must have cosigned.
+//! Parses and formats a [`WitnessPolicy`] as C2SP tlog-policy text.
+//!
+//! Each line defines a log key, a witness (a party that cosigns the log's checkpoints), a threshold
+//! group of witnesses or groups, or the quorum: the witness or group that must have cosigned. Keys
+//! are written as *vkeys*, the text form of a [`VerifierKey`].
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,49 +13,64 @@ use crate::policy::{Group, Member, POLICY_LIMIT, PolicyError, Witness, WitnessPo
 use crate::verifier_key::KeyName;
 use crate::verifier_key::{KeyError, VerifierKey};
 
-/// In bytes. Room for 64 ML-DSA-44 keys with their names.
+/// The maximum size of a policy in bytes, enough for 64 ML-DSA-44 keys and their names.
 const TEXT_LIMIT: usize = 256 * 1024;
 const NONE: &str = "none";
 
+/// Why a string is not a usable witness policy. Line numbers start at 1.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyTextError {
-    #[error("a policy is text of at most {TEXT_LIMIT} bytes, and each line ends with a newline")]
+    /// The text is too long, contains control characters, or lacks the final newline.
+    #[error(
+    "a policy must be text of at most {TEXT_LIMIT} bytes, with each line ending in a newline"
+    )]
     Shape,
+    /// A line has an unknown keyword or the wrong number of words.
     #[error(
         "line {line} of the policy: expected 'log <vkey> [<url>]', 'witness <name> <vkey> [<url>]', \
          'group <name> all|any|<k> <name>...' or 'quorum <name>'"
     )]
     Line { line: usize },
+    /// A line contains an invalid key.
     #[error("line {line} of the policy: {source}")]
     Key { line: usize, source: KeyError },
+    /// A witness is invalid, or the policy exceeds [`POLICY_LIMIT`].
     #[error("line {line} of the policy: {source}")]
     Witness { line: usize, source: PolicyError },
+    /// A name is undefined, redefined, or used as a group member more than once.
     #[error("line {line} of the policy: the name {name} must be {rule}")]
     Name { line: usize, name: String, rule: &'static str },
+    /// A group's threshold is invalid.
     #[error(
         "line {line} of the policy: the group's threshold must be 1 to {members}, the number of its \
          members"
     )]
     Threshold { line: usize, members: usize },
-    #[error("a policy has exactly one quorum line")]
+    /// The `quorum` line is missing or repeated.
+    #[error("a policy must have exactly one quorum line")]
     Quorum,
+    /// A log doesn't have exactly one Ed25519 key and one ML-DSA-44 key, or a log key is repeated.
     #[error("the log {name} needs two keys, one of type 0x01 and one of type 0x06")]
     LogKeys { name: KeyName },
+    /// The policy has no `log` line.
     #[error("the policy names no log: add two lines 'log <vkey>'")]
     NoLog,
-    #[error("the policy has no witnesses ('quorum none'), so no checkpoint would count")]
+    /// The policy requires no witnesses. C2SP allows that, but Strongroom doesn't.
+    #[error("the policy has no witnesses ('quorum none'), so no checkpoint would be accepted")]
     Unwitnessed,
 }
 
-// The rules of `PolicyTextError::Name`.
+// Values of `PolicyTextError::Name::rule`, which complete "the name … must be".
 const DEFINED_BEFORE: &str = "that of a witness or group on a line before this one";
 const NOT_DEFINED_BEFORE: &str = "a new one, and not 'none'";
 const IN_ONE_GROUP: &str = "a member of one group, once";
 
+/// The definitions parsed so far.
 #[derive(Default)]
 struct Reader {
     log_keys: Vec<VerifierKey>,
-    /// With their line numbers, for errors.
+    /// Each witness with its line number, for error messages.
     witnesses: Vec<(usize, Witness)>,
     groups: Vec<Group>,
     quorum: Option<Member>,
@@ -182,7 +200,7 @@ impl Reader {
     }
 }
 
-/// Each log needs two keys with the same name.
+/// Pairs up the log keys by name. Each log needs exactly one key of each algorithm.
 fn logs_from_keys(mut keys: Vec<VerifierKey>) -> Result<Vec<LogVerifier>, PolicyTextError> {
     let mut logs: Vec<LogVerifier> = Vec::new();
     while !keys.is_empty() {
@@ -202,7 +220,7 @@ fn logs_from_keys(mut keys: Vec<VerifierKey>) -> Result<Vec<LogVerifier>, Policy
 impl FromStr for WitnessPolicy {
     type Err = PolicyTextError;
 
-    /// Reads a C2SP tlog-policy. Drops comments, spaces and the URLs of logs.
+    /// Parses a C2SP tlog-policy. Comments, extra whitespace and log URLs are discarded.
     fn from_str(text: &str) -> Result<Self, PolicyTextError> {
         // Control characters other than tabs and newlines.
         let forbidden = |byte: u8| matches!(byte, 0..=8 | 11..=31 | 127);
@@ -221,7 +239,7 @@ impl FromStr for WitnessPolicy {
     }
 }
 
-/// A C2SP tlog-policy.
+/// Formats the policy as C2SP tlog-policy text.
 impl fmt::Display for WitnessPolicy {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for key in self.logs.iter().flat_map(LogVerifier::keys) {

@@ -1,6 +1,8 @@
-//! Verifies a client's file: the client's claims, and the paths from them to the published roots.
-//! If an epoch's totals are hidden, there are no such paths, and `projections/zk-reserves` verifies
-//! the file.
+//! The format and verification of a client's proof-of-reserves file.
+//!
+//! For each *epoch* (one round of proof of reserves), a client receives a header and one *claim*
+//! per asset: the amount owed, with Merkle paths to the published total. If the epoch's totals are
+//! hidden, the file has no such paths, and `projections/zk-reserves` verifies it instead.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -11,71 +13,86 @@ use super::{
 };
 use crate::Digest;
 
-/// The first line of a client's file.
+/// The first line of a client's file, which identifies the client and the epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientHeader {
-    /// The version of the file's format.
+    /// The file format version.
     version: u32,
-    /// The client's id in the log, which is also in the institution's statements.
+    /// The client's ID in the log, which also appears on the client's account statements.
     pub client: Uuid,
+    /// The epoch that the file belongs to.
     pub epoch: EpochFacts,
-    /// SHA-256 of the list of wallets, `reserves.jsonl`. If totals are hidden, of
-    /// `commitments.json`.
+    /// The SHA-256 of the wallet list `reserves.jsonl`, or of `commitments.json` if totals are
+    /// hidden.
     pub reserves: Digest,
-    /// All assets that the institution owes to anybody, sorted by name. Empty if totals are hidden.
+    /// The tree root of every asset that the institution owes to any client, sorted by asset name.
+    /// Empty if totals are hidden.
     pub assets: Vec<AssetRoot>,
 }
 
-/// The other lines of a client's file: what the institution owes the client in one asset.
+/// What the institution owes the client in one asset, with its proof. Each line after the header is
+/// one claim.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Claim {
+    /// The asset's name, as in [`AssetRoot::asset`].
     pub asset: String,
-    /// In the smallest unit.
+    /// The amount owed, in base units.
     #[serde(with = "super::decimal")]
     pub amount: u128,
-    /// The client's key in this tree.
+    /// The client's key for this tree, from which the commitments in its leaves are recomputed.
     pub key: Digest,
-    /// The parts of the amount. Each has its own leaf. Empty if totals are hidden.
+    /// The parts into which the amount is split, one per leaf. Empty if totals are hidden.
     pub chunks: Vec<Chunk>,
 }
 
-/// One leaf of a client, with its path to the root.
+/// One part of a claim: a leaf of the sum tree, with its Merkle path.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Chunk {
-    /// The leaf's place among all leaves, counted from 0.
+    /// The leaf's zero-based index in the tree.
     pub slot: u32,
+    /// This part's amount, in base units.
     #[serde(with = "super::decimal")]
     pub amount: u128,
-    /// The sibling nodes on the way to the root, in base64: for each its sum and its hash.
+    /// The siblings from the leaf up to the root, in base64. Each is its sum followed by its hash.
     pub path: String,
 }
 
-/// Claims that are included in the totals of an epoch.
+/// Claims that were verified to be included in an epoch's totals.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct CheckedClaims {
-    /// The hash that the epoch's published log entry must contain.
+    /// The epoch root. The caller must still check that the epoch's published log entry contains
+    /// it.
     pub root: Digest,
-    /// The asset, its decimals, and the amount in its smallest unit.
+    /// For each claim: the asset, its decimals, and the amount in base units.
     pub owed: Vec<(String, u8, u128)>,
 }
 
+/// Why a client's file failed verification. A `String` field is the name of an asset.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ClientError {
+    /// The file format version is not supported.
     #[error("the file has version {0}, but this program reads version {VERSION}")]
     Version(u32),
+    /// The header's assets are not strictly sorted by name.
     #[error("the epoch's assets are not sorted, or one is repeated")]
     Assets,
+    /// A claim is for an asset that the header doesn't list.
     #[error("the epoch has no asset `{0}`")]
     UnknownAsset(String),
+    /// There is more than one claim for an asset.
     #[error("{0} is claimed twice")]
     Twice(String),
+    /// A claim doesn't consist of exactly two distinct leaves.
     #[error("the claim in {0} must have {CHUNKS} parts in different slots")]
     Chunks(String),
+    /// A claim's parts don't add up to its amount.
     #[error("the parts of the claim in {asset} don't add up to {amount}")]
     Sum { asset: String, amount: u128 },
+    /// A part's Merkle path doesn't lead to the asset's root and total. Parts are numbered from 1.
     #[error(
         "part {part} of the claim in {asset} is not included in the epoch's total: the file was \
          changed or truncated, or belongs to another client, asset or epoch"
@@ -84,6 +101,7 @@ pub enum ClientError {
 }
 
 impl ClientHeader {
+    /// Creates a header with the current file format version.
     pub const fn new(
         client: Uuid,
         epoch: EpochFacts,
@@ -94,8 +112,8 @@ impl ClientHeader {
     }
 }
 
-/// Checks that each claim is included in its asset's total. Returns the root that the log must
-/// contain.
+/// Verifies that each claim is included in its asset's total, and computes the epoch root that the
+/// log must contain.
 pub fn check_client(header: &ClientHeader, claims: &[Claim]) -> Result<CheckedClaims, ClientError> {
     if header.version != VERSION {
         return Err(ClientError::Version(header.version));

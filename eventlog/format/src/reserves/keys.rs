@@ -1,5 +1,8 @@
-//! Derives the keys that hide each client's place in a tree. An auditor with the epoch's secret
-//! derives the same keys, and so the same tree.
+//! Key derivation for the proof-of-reserves sum tree.
+//!
+//! The keys blind each client's leaves, split the balance between them and shuffle their positions.
+//! All of them derive from one secret per *epoch* (round of proof of reserves), so an auditor who
+//! has that secret can rebuild the identical tree.
 
 use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
@@ -9,8 +12,9 @@ use super::{CHUNKS, hash_parts};
 
 type HmacSha256 = Hmac<Sha256>;
 
+/// Creates an HMAC through the infallible constructor, which takes a block-sized key.
 fn hmac_with_key(key: &[u8; 32]) -> HmacSha256 {
-    // HMAC pads a shorter key with zeros (RFC 2104 section 2).
+    // Zero-padding is what HMAC itself does with a short key (RFC 2104, section 2).
     let mut block = [0_u8; 64];
     for (padded_byte, key_byte) in block.iter_mut().zip(key) {
         *padded_byte = *key_byte;
@@ -20,15 +24,15 @@ fn hmac_with_key(key: &[u8; 32]) -> HmacSha256 {
 
 /// The keys of one asset's tree in one epoch.
 pub(super) struct TreeKeys {
-    /// Derives the clients' keys.
+    /// Derives each client's key.
     client_keys: HmacSha256,
-    /// Derives the random order of leaves.
+    /// Derives the pseudorandom order of the leaves.
     leaf_order: HmacSha256,
 }
 
 impl TreeKeys {
-    /// Derives the keys from the epoch's secret, with the tree's parameters as salt (HKDF, RFC 5869
-    /// section 2.2).
+    /// Derives the keys from the epoch's secret, using the tree's parameters as the salt
+    /// (HKDF-Extract, RFC 5869, section 2.2).
     pub(super) fn new(secret: &[u8; 32], parameters: &[u8; 32]) -> Self {
         let pseudorandom_key = hash_parts(&hmac_with_key(parameters), [secret]);
         Self {
@@ -37,12 +41,12 @@ impl TreeKeys {
         }
     }
 
-    /// The client's own key, the first block of HKDF's output (RFC 5869 section 2.3).
+    /// Derives a client's key as the first block of HKDF-Expand (RFC 5869, section 2.3).
     pub(super) fn client(&self, client: Uuid) -> ClientKey {
         ClientKey::new(hash_parts(&self.client_keys, [client.as_bytes(), &[1]]))
     }
 
-    /// Two random numbers, by which the client's two leaves are sorted among all others.
+    /// Returns the pseudorandom sort keys that position the client's two leaves among all others.
     pub(super) fn sort_numbers(&self, client: Uuid) -> [u64; 2] {
         let bytes = hash_parts(&self.leaf_order, [client.as_bytes()]);
         [0, 8].map(|start| {
@@ -53,7 +57,8 @@ impl TreeKeys {
     }
 }
 
-/// A client's key in one tree. The client's file contains it. It reveals nothing about others.
+/// A client's key for one tree. It is disclosed in the client's file, and reveals nothing about
+/// other clients.
 pub(super) struct ClientKey {
     pub(super) bytes: [u8; 32],
     mac: HmacSha256,
@@ -64,8 +69,8 @@ impl ClientKey {
         Self { bytes, mac: hmac_with_key(&bytes) }
     }
 
-    /// Splits an amount into two random parts, one for each leaf of the client. So the client
-    /// beside a leaf sees only a part of the balance.
+    /// Splits an amount into two pseudorandom parts, one per leaf, so that the owner of a
+    /// neighboring leaf sees only part of the balance.
     pub(super) fn split(&self, owed: u128) -> [u128; 2] {
         let bytes = hash_parts(&self.mac, [b"split"]);
         let half: Option<[u8; 16]> = bytes.get(..16).and_then(|part| part.try_into().ok());
@@ -74,7 +79,8 @@ impl ClientKey {
         [first, owed.saturating_sub(first)]
     }
 
-    /// Binds a part to its client. It reveals nothing without the key.
+    /// Returns the commitment that binds part `number` and its amount to the client. It reveals
+    /// nothing without the key.
     pub(super) fn commitment(&self, client: Uuid, number: u8, amount: u128) -> [u8; 32] {
         hash_parts(&self.mac, [client.as_bytes(), &[number, CHUNKS], &amount.to_be_bytes()])
     }

@@ -1,12 +1,16 @@
-//! Proves to each client that the published total of an asset includes what the institution owes
-//! them, with a Merkle sum tree for each asset. Each node of it has a hash and the sum of the
-//! amounts below, so the root has the total.
+//! The liabilities side of proof of reserves: proves to each client that the published total of an
+//! asset includes their balance.
 //!
-//! A node's hash includes the sums of both children. With only their total, each client could be
-//! shown a smaller amount beside their own, and the total could be too small for both.
+//! In each *epoch* (one round of the proof), every asset gets a Merkle sum tree over the clients'
+//! *claims*, the amounts owed to them. Each node has a hash and the sum of the amounts below it, so
+//! the root carries the total.
 //!
-//! docs/audit/reserves.md describes every hash, and docs/audit/check_reserves.py verifies a
-//! client's file without this code.
+//! A node's hash commits to both children's sums. If it committed only to their total, each of two
+//! siblings could be shown an understated sum for the other, and the total could be too small to
+//! cover both.
+//!
+//! `docs/audit/reserves.md` specifies every hash, and `docs/audit/check_reserves.py` verifies a
+//! client's file independently of this code.
 
 mod client;
 mod keys;
@@ -21,53 +25,53 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{Digest, Timestamp};
 
-/// The version of the trees' parameters and of clients' files.
+/// The format version of tree parameters and client files.
 const VERSION: u32 = 1;
-/// Number of leaves for each claim. Two, so that a neighbor in the tree never sees a whole
-/// balance.
+/// The number of leaves per claim. Two, so that a neighbor in the tree never sees a whole balance.
 const CHUNKS: u8 = 2;
 
-/// Facts about an epoch that every hash of its trees includes.
+/// The parameters that identify an epoch. Every hash in its trees commits to them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EpochFacts {
-    /// Counted from 1.
+    /// The epoch number, starting at 1.
     pub number: u32,
-    /// Number of log entries that were counted.
+    /// The number of log entries that the balances reflect.
     pub size: u64,
-    /// The log's own Merkle root at that size (RFC 6962).
+    /// The root of the log's own Merkle tree (RFC 6962) at that size.
     pub log_root: Digest,
+    /// The epoch's timestamp.
     pub time: Timestamp,
-    /// The [`epoch_root`] of the last epoch that was sealed before, or zero.
+    /// The [`epoch_root`] of the last previously sealed epoch, or all zeros if there is none.
     pub previous: Digest,
 }
 
-/// The root of an asset's tree.
+/// The root and total of one asset's sum tree.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AssetRoot {
-    /// For example `litecoin/ltc`.
+    /// The asset's name, such as `litecoin/ltc`.
     pub asset: String,
-    /// Decimal places of one unit.
+    /// The asset's number of decimal places.
     pub decimals: u8,
-    /// Number of hashes between a leaf and the root.
+    /// The depth of the tree, which is the number of siblings in each path.
     pub depth: u8,
-    /// The sum of all claims, in the smallest unit.
+    /// The sum of all claims, in base units.
     #[serde(with = "decimal")]
     pub owed: u128,
     /// The hash of the root node.
     pub root: Digest,
 }
 
-/// A hasher for one purpose. It starts with the tag's hash twice, like BIP 340's.
+/// Returns a hasher that is domain-separated by `purpose`, in the style of BIP 340 tagged hashes.
 fn tagged(purpose: &str) -> Sha256 {
     let tag: [u8; 32] =
         Sha256::new_with_prefix("strongroom/reserves/").chain_update(purpose).finalize().into();
     Sha256::new_with_prefix(tag).chain_update(tag)
 }
 
-/// Hashes `parts` after what `hasher` has hashed already. A chain of `chain_update` is slower,
-/// because each call moves the hasher.
+/// Feeds `parts` to a clone of `hasher` and finalizes it. This is faster than chaining
+/// `chain_update`, which moves the hasher on each call.
 fn hash_parts<H, const N: usize>(hasher: &H, parts: [&[u8]; N]) -> [u8; 32]
 where
     H: Clone + Update + FixedOutput,
@@ -80,14 +84,15 @@ where
     hasher.finalize_fixed().into()
 }
 
-/// Adds a text after its length, so that different lists of texts never give the same bytes.
+/// Hashes a length-prefixed string, so that different lists of strings never produce the same
+/// input.
 fn add_text(hasher: Sha256, text: &str) -> Sha256 {
     let length = u32::try_from(text.len()).unwrap_or(u32::MAX);
     hasher.chain_update(length.to_be_bytes()).chain_update(text)
 }
 
 impl EpochFacts {
-    /// The hash of everything that identifies an asset's tree.
+    /// Hashes everything that identifies one asset's tree in this epoch.
     fn parameters(&self, asset: &str, decimals: u8, depth: u8) -> [u8; 32] {
         let hasher = tagged("params")
             .chain_update(VERSION.to_be_bytes())
@@ -102,7 +107,7 @@ impl EpochFacts {
     }
 }
 
-/// The root over the trees of all assets. They must be sorted by asset.
+/// Returns the hash that commits to the trees of all assets. `trees` must be sorted by asset.
 pub fn liabilities_root(trees: &[AssetRoot]) -> Digest {
     let add = |hasher: Sha256, tree: &AssetRoot| {
         add_text(hasher, &tree.asset)
@@ -113,13 +118,13 @@ pub fn liabilities_root(trees: &[AssetRoot]) -> Digest {
     Digest(trees.iter().fold(tagged("assets"), add).finalize().into())
 }
 
-/// The root of an epoch. `reserves` is the SHA-256 hash of the list of wallets.
+/// Returns the hash that commits to an epoch's [`liabilities_root`] and to `reserves`, the SHA-256
+/// of its wallet list.
 pub fn epoch_root(liabilities: Digest, reserves: Digest) -> Digest {
     Digest(tagged("epoch").chain_update(liabilities.0).chain_update(reserves.0).finalize().into())
 }
 
-/// Encodes amounts as decimal strings, because many JSON parsers lose digits of integers above
-/// 2^53.
+/// Serializes amounts as decimal strings, because many JSON parsers lose precision above 2^53.
 mod decimal {
     use serde::{Deserialize as _, Deserializer, Serializer, de};
 

@@ -1,9 +1,12 @@
-//! Builds an asset's Merkle sum tree, whose nodes have a hash and the sum of the amounts below.
-//! Each client has two leaves at random places.
+//! Builds one asset's Merkle sum tree for proof of reserves, and verifies paths in it.
 //!
-//! The crate `merkle-cbt` computes the tree. It can't tell inner nodes from leaves, trusts the
-//! prover's indexes, and can't refuse an overflow. So each node here includes its height, all trees
-//! are full, and a node whose sum overflows is invalid, as are all nodes above it.
+//! Each node has a hash and the sum of the amounts below it. Each client's *claim* (the amount
+//! owed) is split across two leaves at pseudorandom *slots* (leaf indexes).
+//!
+//! The `merkle-cbt` crate computes the tree, but it doesn't distinguish interior nodes from leaves,
+//! trusts the prover's indexes, and can't report an overflow. To compensate, each node's hash
+//! includes its height, every tree is padded to a power of two, and a node whose sum overflows is
+//! invalid, as are all of its ancestors.
 
 use std::{cmp::Ordering, marker::PhantomData};
 
@@ -22,29 +25,34 @@ use super::{
 use crate::Digest;
 
 const SUM_BYTES: usize = 16;
-/// Bytes of a sibling in a path: its sum and its hash.
+/// The size of one sibling in a path: its sum and its hash.
 const SIBLING_BYTES: usize = SUM_BYTES + 32;
-/// The same in base64, which has no padding.
+/// The size of one sibling in base64. It needs no padding, so encoded siblings can be concatenated.
 const SIBLING_TEXT_BYTES: usize = 64;
-/// From this height on, 64 leaves have the same path, so it is encoded once for all of them.
+/// The height of a subtree of 64 leaves. They share the rest of their path, so that is encoded once
+/// for all of them.
 const SUBTREE_HEIGHT: usize = 6;
-/// The leaves of so many clients are written or read in one loop. They are at random places in memory, and the processor
-/// waits for many of these at once only if it has nothing else to do in between.
+/// The number of clients whose leaves are read or written in one tight loop. The leaves are
+/// scattered in memory, and the CPU overlaps the cache misses only if there is no other work
+/// between them.
 const CLIENTS_PER_BATCH: usize = 32;
-/// The greatest depth, because `merkle-cbt` numbers nodes with 32 bits.
+/// The maximum depth, limited by the 32-bit node indexes of `merkle-cbt`.
 const MAX_DEPTH: u8 = 30;
 
 type SiblingBytes = [u8; SIBLING_BYTES];
 
+/// Why a sum tree can't be built.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum TreeError {
+    /// There are more claims than the tree has room for.
     #[error("a tree can have at most 2^29 clients")]
     TooMany,
+    /// The total of the claims overflows a `u128`.
     #[error("the claims add up to 2^128 or more, which no asset has")]
     Overflow,
 }
 
-/// The hash functions of one asset's tree.
+/// The hash functions of one asset's tree, domain-separated by its epoch, asset and depth.
 pub struct TreeHashes {
     asset: String,
     decimals: u8,
@@ -54,7 +62,8 @@ pub struct TreeHashes {
     node: Sha256,
 }
 
-/// A node with its tree's hash functions. The default is an invalid node.
+/// A tree node, with a reference to the tree's hash functions. The default value, without them,
+/// marks an invalid node.
 #[derive(Clone, Copy, Default)]
 struct Node<'h> {
     hashes: Option<&'h TreeHashes>,
@@ -63,17 +72,18 @@ struct Node<'h> {
     hash: [u8; 32],
 }
 
-/// Tells `merkle-cbt` how to combine two nodes.
+/// The `merkle-cbt` merge strategy that hashes two nodes and adds their sums.
 struct Summing<'h>(PhantomData<&'h ()>);
 
-/// The tree of all claims in one asset.
+/// The Merkle sum tree of all claims in one asset.
 pub struct SumTree<'h> {
     hashes: &'h TreeHashes,
     root: Node<'h>,
-    /// The root is node 1, and node `n` has the children `2n` and `2n + 1`. So the second half has the leaves.
+    /// A binary heap layout: the root is node 1, and node `n` has children `2n` and `2n + 1`, so
+    /// the leaves fill the second half.
     nodes: Vec<SiblingBytes>,
     claims: &'h [(Uuid, u128)],
-    /// In the order of the claims.
+    /// Parallel to `claims`.
     leaves: Vec<ClientLeaves>,
 }
 
@@ -85,7 +95,11 @@ struct ClientLeaves {
 }
 
 impl TreeHashes {
-    /// The hash functions for an asset in which this many clients have an account.
+    /// Creates the hash functions for the smallest tree that fits `clients` claims.
+    ///
+    /// # Errors
+    ///
+    /// [`TreeError::TooMany`] if there are more than 2^29 clients.
     pub fn for_clients(
         epoch: &EpochFacts,
         asset: &str,
@@ -117,15 +131,15 @@ impl TreeHashes {
         Node { hashes: Some(self), height: 0, sum: amount, hash }
     }
 
-    /// Reads what [`Node::to_bytes`] wrote.
+    /// Decodes the output of [`Node::to_bytes`].
     fn node_from_bytes(&self, height: u8, bytes: &SiblingBytes) -> Node<'_> {
         let sum = bytes.first_chunk().copied().map_or(0, u128::from_be_bytes);
         let hash = bytes.last_chunk().copied().unwrap_or_default();
         Node { hashes: Some(self), height, sum, hash }
     }
 
-    /// Computes the root from a leaf and its path. `None` if the path does not fit this tree, or if
-    /// a sum overflows.
+    /// Computes the root's sum and hash from a leaf and its path. Returns `None` if the path
+    /// doesn't fit this tree or a sum overflows.
     pub(super) fn root_from_leaf(
         &self,
         chunk: &Chunk,
@@ -140,7 +154,7 @@ impl TreeHashes {
         let siblings = (0..).zip(path.as_chunks().0);
         let siblings =
             siblings.map(|(height, bytes)| self.node_from_bytes(height, bytes)).collect();
-        // The leaf's place decides on which side each sibling is.
+        // The leaf's index determines which side each sibling is on.
         let index = leaves.checked_sub(1)?.checked_add(chunk.slot)?;
         let proof = MerkleProof::<Node<'_>, Summing<'_>>::new(vec![index], siblings);
         let root = proof.root(&[self.leaf(chunk.slot, chunk.amount, commitment)])?;
@@ -165,7 +179,7 @@ impl<'h> Merge for Summing<'h> {
     }
 }
 
-/// `merkle-cbt` requires an order of nodes, but uses it only for proofs of several leaves.
+/// `merkle-cbt` requires nodes to be ordered, but uses the order only for multi-leaf proofs.
 impl Ord for Node<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.hash.cmp(&other.hash)
@@ -187,7 +201,7 @@ impl PartialEq for Node<'_> {
 impl Eq for Node<'_> {}
 
 impl Node<'_> {
-    /// The node as a sibling in a path.
+    /// Encodes the node as it appears in a path: the big-endian sum, then the hash.
     fn to_bytes(self) -> SiblingBytes {
         let mut bytes = [0; SIBLING_BYTES];
         let (sum, hash) = bytes.split_at_mut(SUM_BYTES);
@@ -198,7 +212,13 @@ impl Node<'_> {
 }
 
 impl<'h> SumTree<'h> {
-    /// Builds the tree. `claims` has each client once with the amount owed, sorted by client.
+    /// Builds the tree from the epoch's `secret`. `claims` must list each client once with the
+    /// amount owed, sorted by client.
+    ///
+    /// # Errors
+    ///
+    /// [`TreeError::TooMany`] if `hashes` was created for too few clients, or
+    /// [`TreeError::Overflow`] if the total overflows.
     pub fn build(
         hashes: &'h TreeHashes,
         secret: &[u8; 32],
@@ -212,7 +232,7 @@ impl<'h> SumTree<'h> {
         let mut nodes = vec![[0; SIBLING_BYTES]; 2 * width];
         let keys = TreeKeys::new(secret, &hashes.parameters);
         let leaves = hash_claims(hashes, &keys, claims, &mut nodes);
-        // The tree must be full, so empty leaves fill the rest.
+        // Pad the tree to its full width with zero leaves.
         for (slot, node) in (0..).zip(nodes.iter_mut().skip(width)).skip(used_slots) {
             *node = hashes.leaf(slot, 0, &[0; 32]).to_bytes();
         }
@@ -220,6 +240,7 @@ impl<'h> SumTree<'h> {
         Ok(Self { hashes, root, nodes, claims, leaves })
     }
 
+    /// Returns the root hash and total for publication.
     pub fn root(&self) -> AssetRoot {
         let hashes = self.hashes;
         AssetRoot {
@@ -231,7 +252,7 @@ impl<'h> SumTree<'h> {
         }
     }
 
-    /// Each client with their proof, in the order of the claims.
+    /// Returns each client's ID and provable claim, in the order of the claims.
     pub fn proofs(&self) -> impl Iterator<Item = (Uuid, Claim)> {
         let mut paths = self.paths();
         self.claims.iter().zip(&self.leaves).map(move |((client, owed), leaves)| {
@@ -247,12 +268,12 @@ impl<'h> SumTree<'h> {
         })
     }
 
-    /// The path of each leaf in base64, in the order of the claims.
+    /// Returns each leaf's path in base64, in the order of the claims.
     fn paths(&self) -> impl Iterator<Item = String> {
         let width = self.nodes.len() / 2;
         let height = SUBTREE_HEIGHT.min(self.hashes.depth.into());
         let subtrees = width >> height;
-        // The end of each path, from a subtree's root to the root of the tree.
+        // The shared suffix of the paths in each subtree, from its root up to the tree's root.
         let encode_end = |root| {
             let siblings = self.siblings(&[root], usize::from(self.hashes.depth) - height);
             STANDARD.encode(siblings.as_flattened())
@@ -272,7 +293,8 @@ impl<'h> SumTree<'h> {
         })
     }
 
-    /// For each of `nodes`, the first `count` siblings on its way to the root.
+    /// Returns the first `count` siblings on the path from each of `nodes` to the root,
+    /// concatenated.
     fn siblings(&self, nodes: &[usize], count: usize) -> Vec<SiblingBytes> {
         let mut siblings = Vec::with_capacity(nodes.len() * count);
         for node in nodes {
@@ -290,7 +312,7 @@ fn to_index(slot: u32) -> usize {
     usize::try_from(slot).unwrap_or(usize::MAX)
 }
 
-/// Computes the two leaves of each client, and puts them at their slots in the second half of `nodes`.
+/// Hashes each client's two leaves, and stores them at their slots in the second half of `nodes`.
 fn hash_claims(
     hashes: &TreeHashes,
     keys: &TreeKeys,
@@ -320,17 +342,20 @@ fn hash_claims(
     leaves
 }
 
-/// Computes the first half of `nodes` from the leaves in the second, and returns the root. `merkle-cbt` gets one subtree at
-/// a time and then their roots, because it copies all that it gets.
+/// Computes the interior nodes (the first half of `nodes`) from the leaves, and returns the root.
+///
+/// `merkle-cbt` copies its input, so it is given one subtree at a time, and then the subtrees'
+/// roots.
 fn hash_inner_nodes<'h>(
     hashes: &'h TreeHashes,
     nodes: &mut [SiblingBytes],
 ) -> Result<Node<'h>, TreeError> {
     let (inner, leaves) = nodes.split_at_mut(nodes.len() / 2);
-    // Builds the tree above `children`, and stores it with its root as node `root`.
+    // Builds the subtree over `children`, and stores it with its root at index `root`.
     let mut build = |children: &[Node<'h>], root: usize| {
         let tree = CBMT::<Node<'h>, Summing<'h>>::build_merkle_tree(children);
-        // In each level, the subtrees before this one move its nodes to the right. `merkle-cbt` counts from 0.
+        // On each level, the nodes are offset by the width of the preceding subtrees. `merkle-cbt`
+        // indexes from 0, and `number` from 1.
         for (number, node) in (1..children.len()).zip(tree.nodes()) {
             if let Some(stored) = inner.get_mut(number + ((root - 1) << number.ilog2())) {
                 *stored = node.to_bytes();
@@ -347,7 +372,7 @@ fn hash_inner_nodes<'h>(
     root.hashes.map(|_| root).ok_or(TreeError::Overflow)
 }
 
-/// Sorts all leaves by their random numbers, and returns the slots of each client's leaves.
+/// Shuffles all leaves by their pseudorandom sort keys, and returns each client's two slots.
 fn sort_leaves(keys: &TreeKeys, claims: &[(Uuid, u128)]) -> Vec<[u32; 2]> {
     let mut order = Vec::with_capacity(claims.len() * usize::from(CHUNKS));
     for (client, _) in claims {

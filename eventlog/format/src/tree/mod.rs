@@ -1,6 +1,9 @@
-//! The Merkle tree over the log's entries (RFC 6962, section 2.1): heads, tiles and proofs. A tile
-//! is a row of up to 256 hashes, as stores keep them. The caller reads the tiles that a proof
-//! needs.
+//! The Merkle tree over the log's entries (RFC 6962, section 2.1), with inclusion and consistency
+//! proofs.
+//!
+//! Stores keep the tree as *tiles*, rows of up to 256 hashes. This module does no I/O: to build a
+//! proof, the caller finds out which tiles it needs (for example with [`inclusion_tiles`]), reads
+//! them, and passes them in as [`Tiles`].
 //!
 //! The entry at position `p` is the leaf with index `p - 1`.
 
@@ -14,16 +17,17 @@ mod proof;
 mod tile;
 mod verify;
 
-/// The size and root of a tree. `root` fixes all leaves below index `size`.
+/// A tree's size and root hash, which together commit to its first `size` leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TreeHead {
     /// The number of leaves.
     pub size: u64,
+    /// The Merkle tree hash of those leaves.
     pub root: Digest,
 }
 
 impl TreeHead {
-    /// SHA-256 of nothing.
+    /// The head of the empty tree, whose root is the SHA-256 of the empty string.
     pub const EMPTY: Self = Self {
         size: 0,
         root: Digest([
@@ -34,44 +38,52 @@ impl TreeHead {
     };
 }
 
-/// The roots of the full subtrees at the tree's right edge. They are enough to compute the root and
+/// The roots of the full subtrees along a tree's right edge, which suffice to compute the root and
 /// to append leaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Frontier {
     size: u64,
-    /// One root for each bit of `size` that is 1, the largest subtree first.
+    /// One subtree root for each set bit of `size`, largest subtree first.
     peaks: Vec<Digest>,
 }
 
 impl Frontier {
+    /// Creates the frontier of an empty tree.
     pub const fn new() -> Self {
         Self { size: 0, peaks: Vec::new() }
     }
 
-    /// `tiles` must have the tiles that [`crate::tree::root_tiles`] returns.
+    /// Restores the frontier of a tree with `size` leaves. `tiles` must contain the tiles listed by
+    /// [`crate::tree::root_tiles`].
     pub fn from_tiles(size: u64, tiles: &Tiles) -> Result<Self, ProofError> {
         let whole = Range { start: 0, end: size };
         let peaks = whole.full_subtrees().map(|subtree| subtree.hash(size, tiles));
         Ok(Self { size, peaks: peaks.collect::<Result<_, _>>()? })
     }
 
+    /// Returns the number of leaves.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
+    /// Computes the root hash.
     pub fn root(&self) -> Digest {
         fold_peaks(&self.peaks).unwrap_or(TreeHead::EMPTY.root)
     }
 
+    /// Returns the size and root hash.
     pub fn head(&self) -> TreeHead {
         TreeHead { size: self.size, root: self.root() }
     }
 
-    /// Appends a leaf. Calls `on_subtree(level, index, hash)` for each completed subtree that a
-    /// tile contains, starting at the lowest level. `level` is at least 1, and `hash` covers the
-    /// leaves `[index * 256^level, (index + 1) * 256^level)`.
+    /// Appends a leaf.
     ///
-    /// Does nothing if the tree has 2^64-1 leaves. A log has at most 2^53-1 entries.
+    /// Calls `on_subtree(level, index, hash)` for each newly completed subtree whose hash belongs
+    /// in a tile, lowest level first. `level` is at least 1, and `hash` covers the leaves
+    /// `[index * 256^level, (index + 1) * 256^level)`.
+    ///
+    /// Does nothing if the tree already has 2^64-1 leaves. That can't happen to a log, which has at
+    /// most 2^53-1 entries.
     pub fn push(&mut self, leaf: Digest, mut on_subtree: impl FnMut(u8, u64, Digest)) {
         let Some(size) = self.size.checked_add(1) else { return };
         let mut hash = leaf;

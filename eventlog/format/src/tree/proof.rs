@@ -1,6 +1,8 @@
-//! Creates proofs (RFC 6962, sections 2.1.1 and 2.1.2). Each hash of a proof covers a range of
-//! leaves. It is computed from full subtrees, whose hashes are in tiles, rows of up to 256 hashes.
-//! The caller first asks which tiles a proof needs, and reads them.
+//! Builds inclusion and consistency proofs (RFC 6962, sections 2.1.1 and 2.1.2).
+//!
+//! Each hash in a proof covers a range of leaves, and is computed from full subtrees whose hashes
+//! are stored in *tiles* (rows of up to 256 hashes). The caller first gets the list of tiles from a
+//! `…_tiles` function, reads them, and then builds the proof.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +11,22 @@ use crate::tree::TreeHead;
 use crate::tree::tile::{TILE_HEIGHT, Tile, Tiles};
 use crate::tree::verify::ProofError;
 
-/// The tiles that [`root`] and [`crate::Frontier::from_tiles`] need.
+/// Returns the tiles that [`root`] and [`crate::Frontier::from_tiles`] need.
 pub fn root_tiles(size: u64) -> Vec<Tile> {
     tiles_of(&[Range { start: 0, end: size }], size)
 }
 
-/// The tiles that [`prove_inclusion`] needs. Empty if there is no such proof.
+/// Returns the tiles that [`prove_inclusion`] needs, or none if `index` is not in the tree.
 pub fn inclusion_tiles(index: u64, size: u64) -> Vec<Tile> {
     inclusion_ranges(index, size).map_or_else(|_| Vec::new(), |ranges| tiles_of(&ranges, size))
 }
 
-/// The tiles that [`prove_consistency`] needs. Empty if there is no such proof.
+/// Returns the tiles that [`prove_consistency`] needs, or none if `old` exceeds `new`.
 pub fn consistency_tiles(old: u64, new: u64) -> Vec<Tile> {
     consistency_ranges(old, new).map_or_else(|_| Vec::new(), |ranges| tiles_of(&ranges, new))
 }
 
+/// Computes the root hash of the tree with `size` leaves from the tiles listed by [`root_tiles`].
 pub fn root(size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
     if size == 0 {
         return Ok(TreeHead::EMPTY.root);
@@ -31,13 +34,13 @@ pub fn root(size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
     Range { start: 0, end: size }.hash(size, tiles)
 }
 
-/// The audit path of the leaf `index`, starting with its sibling.
+/// Returns the inclusion proof (audit path) of leaf `index`, starting with its sibling.
 pub fn prove_inclusion(index: u64, size: u64, tiles: &Tiles) -> Result<Vec<Digest>, ProofError> {
     hashes_of(&inclusion_ranges(index, size)?, size, tiles)
 }
 
-/// Proves that the tree with `new` leaves begins with the tree with `old` leaves. The proof is
-/// empty if `old` is 0 or equal to `new`.
+/// Returns the proof that the tree with `old` leaves is a prefix of the tree with `new` leaves. The
+/// proof is empty if `old` is 0 or equals `new`.
 pub fn prove_consistency(old: u64, new: u64, tiles: &Tiles) -> Result<Vec<Digest>, ProofError> {
     hashes_of(&consistency_ranges(old, new)?, new, tiles)
 }
@@ -51,7 +54,7 @@ fn hashes_of(ranges: &[Range], size: u64, tiles: &Tiles) -> Result<Vec<Digest>, 
     ranges.iter().map(|range| range.hash(size, tiles)).collect()
 }
 
-/// The ranges of PATH in RFC 6962, section 2.1.1.
+/// Returns the leaf range of each hash in `PATH` (RFC 6962, section 2.1.1).
 fn inclusion_ranges(index: u64, size: u64) -> Result<Vec<Range>, ProofError> {
     if index >= size {
         return Err(ProofError::NoSuchLeaf { index, size });
@@ -68,7 +71,7 @@ fn inclusion_ranges(index: u64, size: u64) -> Result<Vec<Range>, ProofError> {
     Ok(path)
 }
 
-/// The ranges of PROOF in RFC 6962, section 2.1.2.
+/// Returns the leaf range of each hash in `PROOF` (RFC 6962, section 2.1.2).
 fn consistency_ranges(old: u64, new: u64) -> Result<Vec<Range>, ProofError> {
     if old > new {
         return Err(ProofError::Shrunk { old, new });
@@ -84,7 +87,7 @@ fn consistency_ranges(old: u64, new: u64) -> Result<Vec<Range>, ProofError> {
         proof.push(if inside_left { right } else { left });
         node = if inside_left { left } else { right };
     }
-    // A node at the start of the tree is the old tree, and the verifier has its root.
+    // A node that starts at leaf 0 is the old tree itself, whose root the verifier already has.
     if node.start != 0 {
         proof.push(node);
     }
@@ -92,8 +95,8 @@ fn consistency_ranges(old: u64, new: u64) -> Result<Vec<Range>, ProofError> {
     Ok(proof)
 }
 
-/// The leaves `start..end`, which are a node of some tree. So `start` is a multiple of the smallest
-/// power of two that is at least the length.
+/// The leaves `start..end` under one tree node. `start` is therefore a multiple of the length
+/// rounded up to a power of two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Range {
     pub(crate) start: u64,
@@ -112,15 +115,15 @@ impl Range {
         self.end.saturating_sub(self.start)
     }
 
-    /// Splits after the largest power of two below the length, as RFC 6962 does. The length must be
-    /// more than 1.
+    /// Splits at the largest power of two below the length, as RFC 6962 specifies. The length must
+    /// be greater than 1.
     pub(crate) fn split(self) -> (Self, Self) {
         let left = 1_u64 << self.len().saturating_sub(1).checked_ilog2().unwrap_or(0);
         let middle = self.start.saturating_add(left);
         (Self { start: self.start, end: middle }, Self { start: middle, end: self.end })
     }
 
-    /// Splits into full subtrees from left to right. Each is smaller than the one before.
+    /// Decomposes the range into full subtrees of decreasing size, from left to right.
     pub(crate) fn full_subtrees(self) -> impl Iterator<Item = FullSubtree> {
         let mut start = self.start;
         std::iter::from_fn(move || {
@@ -131,7 +134,7 @@ impl Range {
         })
     }
 
-    /// The Merkle tree hash. Fails if the range is empty.
+    /// Computes the range's Merkle tree hash. Fails if the range is empty or a tile is missing.
     pub(crate) fn hash(self, size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
         let mut peaks = Vec::new();
         for subtree in self.full_subtrees() {
@@ -141,14 +144,15 @@ impl Range {
     }
 }
 
-/// Combines the roots of full subtrees, from left to right, each smaller than the one before.
+/// Combines the roots of adjacent full subtrees of decreasing size into one root. Returns `None` if
+/// there are none.
 pub(crate) fn fold_peaks(peaks: &[Digest]) -> Option<Digest> {
     let (last, rest) = peaks.split_last()?;
     Some(rest.iter().rev().fold(*last, |right, left| node_hash(*left, right)))
 }
 
 impl FullSubtree {
-    /// The tile that contains the subtree's hashes, in a tree of `size` leaves.
+    /// Returns the tile from which this subtree's hash is computed, in a tree of `size` leaves.
     pub(crate) fn tile(self, size: u64) -> Option<Tile> {
         let level = u8::try_from(self.height / TILE_HEIGHT).ok()?;
         let first = self.index.checked_shl(self.height % TILE_HEIGHT)?;
@@ -162,7 +166,7 @@ impl FullSubtree {
             return Err(ProofError::TileWidth { tile, actual: hashes.len() });
         }
         let count = 1_usize << (self.height % TILE_HEIGHT);
-        // A tile has 256 hashes, so the lowest 8 bits are the place in the tile.
+        // A tile holds 256 hashes, so the low 8 bits are the offset within it.
         let first = (self.index << (self.height % TILE_HEIGHT)) & 0xff;
         let row = usize::try_from(first)
             .ok()
@@ -172,7 +176,7 @@ impl FullSubtree {
     }
 }
 
-/// The root over hashes whose number is a power of two.
+/// Computes the Merkle root of a row whose length is a power of two.
 fn root_of_row(row: &[Digest]) -> Digest {
     if row.len() <= 1 {
         return row.first().copied().unwrap_or_default();

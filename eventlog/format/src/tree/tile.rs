@@ -1,6 +1,8 @@
-//! Tiles: rows of 256 hashes of the tree (C2SP tlog-tiles). Whoever makes a proof reads a few tiles,
-//! and not all leaves. They contain only hashes of full subtrees, so a full tile never changes. The
-//! last tile of a level can have fewer hashes, and grows with the log.
+//! Tiles (C2SP tlog-tiles): rows of up to 256 hashes from the log's Merkle tree, so that building a
+//! proof reads a few tiles instead of every leaf.
+//!
+//! Tiles contain only the hashes of full subtrees, so a full tile never changes. The last tile of
+//! each level can be partial, and grows with the log.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,24 +10,26 @@ use std::str::FromStr;
 
 use crate::hash::Digest;
 
-/// Hashes in a full tile.
+/// The number of hashes in a full tile.
 pub const TILE_WIDTH: u16 = 256;
-/// Levels of the tree that a tile spans.
+/// The number of tree levels that one tile spans.
 pub(crate) const TILE_HEIGHT: u32 = 8;
-/// Levels of tiles in a tree with at most 2^64-1 leaves.
+/// The number of tile levels in a tree of up to 2^64-1 leaves.
 const LEVELS: u8 = 8;
 
-/// Names a tile of `width` hashes, each over `256^level` leaves. The first hash is the subtree
-/// `index * 256` of that level.
+/// The coordinates of a tile of `width` hashes, each covering `256^level` leaves. Its first hash is
+/// that of subtree `index * 256` on its level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tile {
-    /// 0 to 7. At level 0 the hashes are leaves.
+    /// The tile level, 0 to 7. Level 0 holds the leaf hashes.
     pub level: u8,
+    /// The tile's zero-based index within its level.
     pub index: u64,
     /// The number of hashes, 1 to 256.
     pub width: u16,
 }
 
+/// A string is not a canonical tile path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a tile is named <level>/<index>[.p/<width>]: level 0 to 7, index in groups of three digits \
@@ -34,7 +38,8 @@ pub struct Tile {
 pub struct TileError;
 
 impl Tile {
-    /// The tile in a tree of `size` leaves. `None` if that tree has no hash in it.
+    /// Returns the tile at `level` and `index` with its width in a tree of `size` leaves, or `None`
+    /// if it would be empty.
     pub fn in_tree(level: u8, index: u64, size: u64) -> Option<Self> {
         let hashes = size.checked_shr(TILE_HEIGHT.checked_mul(u32::from(level))?)?;
         let first = index.checked_mul(u64::from(TILE_WIDTH))?;
@@ -43,12 +48,13 @@ impl Tile {
         Some(Self { level, index, width })
     }
 
+    /// Returns whether the tile has all [`TILE_WIDTH`] hashes, and so will never change.
     pub const fn is_full(self) -> bool {
         self.width == TILE_WIDTH
     }
 
-    /// The range of leaves that the tile covers: the first, and the one after the last. `None` if
-    /// no tree has such a tile.
+    /// Returns the half-open range of leaf indexes that the tile covers, or `None` if it overflows
+    /// a `u64`.
     pub fn leaves(self) -> Option<(u64, u64)> {
         let leaves_per_hash = 1_u64.checked_shl(TILE_HEIGHT.checked_mul(u32::from(self.level))?)?;
         let first = self.index.checked_mul(u64::from(TILE_WIDTH))?;
@@ -57,7 +63,7 @@ impl Tile {
     }
 }
 
-/// `<level>/<index>[.p/<width>]`, the part after `/tile/` in C2SP tlog-tiles.
+/// Formats the tile as `<level>/<index>[.p/<width>]`, the path after `/tile/` in C2SP tlog-tiles.
 impl fmt::Display for Tile {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut groups = vec![self.index % 1000];
@@ -77,7 +83,7 @@ impl fmt::Display for Tile {
 impl FromStr for Tile {
     type Err = TileError;
 
-    /// Accepts only what `Display` prints.
+    /// Accepts only the canonical form that `Display` produces.
     fn from_str(text: &str) -> Result<Self, TileError> {
         let parse = || {
             let (level, rest) = text.split_once('/')?;
@@ -94,26 +100,30 @@ impl FromStr for Tile {
             tile.leaves()?;
             (tile.level < LEVELS && (1..=TILE_WIDTH).contains(&width)).then_some(tile)
         };
-        // The parsing above also accepts other spellings, so compare with the printed one.
+        // The parser above is lenient, so require a round trip to reject non-canonical input.
         parse().filter(|tile| tile.to_string() == text).ok_or(TileError)
     }
 }
 
-/// Tiles in memory.
+/// The hashes of a set of tiles, loaded into memory to build a proof.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tiles(BTreeMap<Tile, Vec<Digest>>);
 
 impl Tiles {
+    /// Creates an empty set.
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
-    /// Adds or replaces a tile. A wrong number of hashes is reported when a proof uses the tile.
+    /// Adds or replaces a tile. The number of hashes is not checked until a proof uses the tile.
     pub fn insert(&mut self, tile: Tile, hashes: Vec<Digest>) {
         self.0.insert(tile, hashes);
     }
 
-    /// Returns exactly `tile.width` hashes. A wider tile at the same place works too, because tiles only grow.
+    /// Returns exactly `tile.width` hashes, or `None` if they are not loaded.
+    ///
+    /// A wider tile with the same level and index also satisfies the lookup, because tiles only
+    /// grow.
     pub fn hashes(&self, tile: Tile) -> Option<&[Digest]> {
         let widest = Tile { width: TILE_WIDTH, ..tile };
         let (_, hashes) = self.0.range(tile..=widest).next()?;

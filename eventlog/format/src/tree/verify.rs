@@ -1,34 +1,44 @@
-//! Verifies proofs (RFC 9162, sections 2.1.3.2 and 2.1.4.2). A proof is a list of hashes. Together with
-//! a leaf, they must give the root of its tree. To show that one tree begins with another, they must
-//! give both roots. A proof with too many or too few hashes is refused, even if the roots are right.
+//! Verifies Merkle inclusion and consistency proofs (RFC 9162, sections 2.1.3.2 and 2.1.4.2).
+//!
+//! An inclusion proof, combined with a leaf, must reproduce the tree's root. A consistency proof
+//! must reproduce the roots of both the old and the new tree. A proof of the wrong length is
+//! rejected even if the roots match.
 
 use crate::hash::{Digest, node_hash};
 use crate::tree::TreeHead;
 use crate::tree::tile::Tile;
 
-/// The longest proof in trees of at most 2^63-1 leaves.
+/// The maximum length of a proof in a tree of up to 2^63-1 leaves.
 pub(crate) const MAX_PROOF_HASHES: usize = 63;
 
-/// Why a proof can't be created, or is wrong.
+/// Why a proof can't be built, or failed verification.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
+    /// The hash of an empty range of leaves was requested.
     #[error("an empty part of the tree has no hash")]
     Empty,
+    /// The leaf index is beyond the end of the tree.
     #[error("a tree of {size} leaves has no leaf {index} (they are counted from 0)")]
     NoSuchLeaf { index: u64, size: u64 },
+    /// The old tree is larger than the new one.
     #[error("a tree of {old} leaves can't become one of {new} leaves, because trees only grow")]
     Shrunk { old: u64, new: u64 },
+    /// A required tile was not supplied, or was supplied with too few hashes.
     #[error("tile {tile} is missing")]
     MissingTile { tile: Tile },
-    #[error("tile {tile} has {actual} hashes, it should have {}", tile.width)]
+    /// A tile has the wrong number of hashes.
+    #[error("tile {tile} has {actual} hashes, but should have {}", tile.width)]
     TileWidth { tile: Tile, actual: usize },
+    /// The proof has too many or too few hashes.
     #[error("a proof between these sizes can't have {actual} hashes")]
     Length { actual: usize },
+    /// The computed root differs from the tree head's.
     #[error("the proof gives the root {actual}, but the tree of {size} leaves has {expected}")]
     Root { size: u64, expected: Digest, actual: Digest },
 }
 
-/// Checks that `leaf` has the index `index` in the tree `head`.
+/// Verifies that `path` proves `leaf` to be at `index` in the tree `head`.
 pub fn verify_inclusion(
     leaf: Digest,
     index: u64,
@@ -52,8 +62,8 @@ pub fn verify_inclusion(
     require_root(head, hash)
 }
 
-/// Checks that the tree `new` begins with the tree `old`. The proof must be empty if `old` is empty
-/// or the same as `new`.
+/// Verifies that the tree `old` is a prefix of the tree `new`. The proof must be empty if `old` is
+/// empty or the same size as `new`.
 pub fn verify_consistency(
     old: TreeHead,
     new: TreeHead,
@@ -66,7 +76,8 @@ pub fn verify_consistency(
         if !proof.is_empty() {
             return Err(ProofError::Length { actual: proof.len() });
         }
-        // Every tree continues the empty one, so only the root of an empty tree can be wrong.
+        // The empty tree is a prefix of every tree, so all that can be wrong is the root of a head
+        // that claims to be empty.
         return if old.size == 0 {
             require_empty(old).and_then(|()| require_empty(new))
         } else {
@@ -74,15 +85,16 @@ pub fn verify_consistency(
         };
     }
     let length = ProofError::Length { actual: proof.len() };
-    // Start at the largest full subtree that ends with the old tree's last leaf. Both trees have it.
+    // Start at the largest full subtree that ends with the old tree's last leaf, which both trees
+    // share.
     let mut climb = Climb { index: old.size - 1, last_index: new.size - 1 };
     let shared_levels = climb.index.trailing_ones();
     climb = Climb {
         index: climb.index.unbounded_shr(shared_levels),
         last_index: climb.last_index.unbounded_shr(shared_levels),
     };
-    // An old tree that is full is a node of the new one. The verifier has its root, so the proof
-    // leaves it out.
+    // If the old tree is full, it is a node of the new one. The verifier already has its root, so
+    // the proof omits it.
     let (first, rest) = if old.size.is_power_of_two() {
         (old.root, proof)
     } else {
@@ -106,21 +118,21 @@ pub fn verify_consistency(
     require_root(new, new_root)
 }
 
-/// The side of the node on which the next hash of the proof is.
+/// The side of the current node on which the proof's next hash lies.
 enum Side {
     Left,
     Right,
 }
 
-/// The way from a leaf to the root: the index of the current node, and that of the last node on its
-/// level. RFC 9162 calls them `fn` and `sn`.
+/// A cursor that ascends from a node to the root. It holds the index of the current node and of the
+/// last node on that level, which RFC 9162 calls `fn` and `sn`.
 struct Climb {
     index: u64,
     last_index: u64,
 }
 
 impl Climb {
-    /// Goes up to the next hash of the proof. `None` at the root.
+    /// Ascends past the proof's next hash and returns its side, or `None` if already at the root.
     fn step(&mut self) -> Option<Side> {
         if self.last_index == 0 {
             return None;
@@ -140,6 +152,7 @@ impl Climb {
     }
 }
 
+/// Checks that a head of size 0 has the empty tree's root. Any other head passes.
 fn require_empty(head: TreeHead) -> Result<(), ProofError> {
     if head.size == 0 { require_root(head, TreeHead::EMPTY.root) } else { Ok(()) }
 }

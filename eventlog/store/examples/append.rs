@@ -1,5 +1,6 @@
-//! Appends entries with one event each to a log: `append LOCATION STREAM COUNT`. For tests that can't
-//! link this crate (`tests/postgres-es`).
+//! Appends `COUNT` single-event entries to a log: `append LOCATION STREAM COUNT`.
+//!
+//! `tests/postgres-es` runs this binary to create test data, because it cannot link this crate.
 
 use strongroom_store::{LogLocation, StoreOptions};
 use strongroom_store_testkit::append_payloads;

@@ -1,8 +1,9 @@
-//! Inserts rows into a bare SQLite table, so that `tests/peers` can compare our log with it. Each
-//! transaction has one row of each writer, which is the best that a group commit can do. Nothing is
-//! hashed or checked.
+//! The plain SQLite baseline for the comparative benchmarks in `tests/peers`. Each transaction
+//! inserts one row per writer, the best that group commit can achieve, with no hashing or
+//! validation.
 //!
-//! `bare PATH` responds to lines `WRITERS MILLISECONDS` like the example `turns`.
+//! `bare PATH` reads `WRITERS MILLISECONDS` lines from stdin and responds in the same format as the
+//! `turns` example.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it responds on standard output")]
@@ -16,7 +17,7 @@ const BARE: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE entries (
     position INTEGER PRIMARY KEY, entry BLOB NOT NULL, payload BLOB NOT NULL) STRICT;";
 
-/// As long as an entry of our log.
+/// The size of an encoded entry in Strongroom's log.
 const ENTRY: [u8; 267] = [b'e'; 267];
 const PAYLOAD: [u8; 300] = [b'x'; 300];
 

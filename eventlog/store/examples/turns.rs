@@ -1,13 +1,14 @@
-//! Runs our side of a comparison with the logs of others (`tests/peers`). All of them are programs
-//! that take turns on the same disk, and this one runs our log.
+//! Strongroom's driver for the comparative benchmarks in `tests/peers`, which run one process per
+//! log implementation and alternate between them on the same disk.
 //!
-//! `turns LOCATION` opens a new log and responds to each line on standard input. The response is a line
-//! with the number of operations, the seconds, and the microseconds of each.
+//! `turns LOCATION` opens a new log and executes one command per line of stdin. It responds with a
+//! line containing the number of operations, the elapsed seconds, and each operation's latency in
+//! microseconds. The commands are:
 //!
-//! - `WRITERS MILLISECONDS`: this many writers append for this time.
-//! - `fill SIZE`: appends until the log has this many entries.
-//! - `prove COUNT`: creates proofs of inclusion and checks them.
-//! - `read COUNT`: reads single entries.
+//! - `WRITERS MILLISECONDS`: appends with that many concurrent writers for that long.
+//! - `fill SIZE`: appends until the log has `SIZE` entries.
+//! - `prove COUNT`: builds and verifies `COUNT` inclusion proofs.
+//! - `read COUNT`: reads `COUNT` individual entries.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it responds on standard output")]
@@ -24,7 +25,7 @@ use strongroom_store::{AppendLog, LogLocation, Position, StoreOptions, inclusion
 use tokio::runtime::Runtime;
 use workload::Done;
 
-/// A position somewhere in the log. Each side and each run reads the same ones.
+/// Maps `number` to a pseudorandom position, the same for every implementation and every run.
 fn spread(number: u64, size: u64) -> Position {
     Position::new(number.wrapping_mul(0x9e37_79b9_7f4a_7c15) % size + 1).unwrap()
 }
@@ -46,6 +47,7 @@ async fn prove_or_read(log: &Arc<dyn AppendLog>, what: &str, count: u64) -> Done
     Done { spent: start.elapsed(), taken }
 }
 
+/// Executes one command line, split into its first word and its number.
 async fn respond(log: &Arc<dyn AppendLog>, what: &str, number: u64) -> Done {
     match what {
         "fill" => {
@@ -63,7 +65,7 @@ async fn respond(log: &Arc<dyn AppendLog>, what: &str, number: u64) -> Done {
 
 fn main() {
     let location = std::env::args().nth(1).unwrap();
-    // The benchmark's server listens only on a socket, so its URL has no host.
+    // The benchmark's PostgreSQL server listens only on a Unix socket, so its URL has no host.
     let location = if location.starts_with("postgres") {
         LogLocation::Postgres(location)
     } else {

@@ -1,7 +1,9 @@
-//! Copies a log to another backend without changing a byte, and verifies the copy.
+//! Copies an event log to another backend byte for byte, and verifies the copy. Used for
+//! migrations, backups and restores.
 //!
-//! An interrupted copy continues after the target's last entry, because each batch is one append
-//! there.
+//! Along with the entries, it copies the stored responses (*outcomes*) of requests with an
+//! idempotency key. Each batch is one atomic append to the target, so an interrupted copy resumes
+//! after the target's last entry.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::BufRead;
@@ -15,51 +17,59 @@ use crate::log::{RawLog, RawOutcome};
 use crate::proof;
 use crate::read::{PAGE_LIMIT, ReadError};
 
-/// The number of entries after which a batch is full.
+/// The maximum number of entries in a batch.
 const BATCH_ENTRIES: usize = 512;
-/// A batch ends with the entry that exceeds this many bytes.
+/// A batch ends with the entry that takes it past this many bytes.
 const BATCH_BYTES: usize = 512 * 1024;
-/// Batches that wait for the target's disk at the same time.
+/// The maximum number of batches in flight to the target.
 const MAX_PENDING: usize = 8;
 
+/// The result of a successful [`copy`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copied {
-    /// The entries that this run copied.
+    /// The number of entries that this run copied.
     pub entries: u64,
-    /// The stored responses that this run copied.
+    /// The number of stored responses that this run copied.
     pub outcomes: u64,
     /// The last entry of both logs.
     pub head: Head,
+    /// The target's Merkle tree head, verified against its entries.
     pub tree: TreeHead,
 }
 
+/// Why a copy failed or is incomplete.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
+    /// The source is unreadable or corrupt.
     #[error("the source: {0}")]
     Source(ReadError),
+    /// The target is unreadable or corrupt.
     #[error("the target: {0}")]
     Target(ReadError),
+    /// An append to the target failed.
     #[error("cannot write to the target: {0}")]
     Append(#[from] AppendError),
-    /// The target has another log, or one of the logs was changed.
+    /// The logs differ at `position`: the target holds a different log, or one of them was
+    /// modified.
     #[error(
-        "the target has another entry {position} than the source: it has another log, or one of \
-         them was changed; nothing was overwritten"
+        "entry {position} differs between the source and the target: the target holds another \
+        log, or one of them was changed; nothing was overwritten"
     )]
     Diverged { position: Position },
-    /// The source is the beginning of the target.
+    /// The source is a strict prefix of the target.
     #[error(
         "the target already has all {source_end} entries of the source, and ends at {target_end}: \
          there is nothing to copy"
     )]
     Behind { source_end: Position, target_end: Position },
-    /// The target has the entries, but not their stored response.
+    /// The target has the entries, but a stored response is missing or different.
     #[error(
-        "the target has the source's entries, but not its response to key {key} of {caller}, so this \
-         command didn't create it: copy to an empty place"
+        "the target has the source's entries, but not its response to key {key} of {caller}, so it \
+        was not created by this command: copy to an empty target"
     )]
     Response { caller: String, key: String },
-    /// The target has everything that the source had when the copy began.
+    /// The source grew during the copy. The target has everything that the source had at the start.
     #[error(
         "the source grew to {source_end} during the copy, and the target ends at {target_end}: \
          stop the server that writes to the source, then run this again"
@@ -67,16 +77,17 @@ pub enum CopyError {
     Grows { source_end: Position, target_end: Position },
 }
 
-/// Copies what the target lacks, then reads the whole target back and verifies it. Calls `progress`
-/// with the last position that is durable in the target.
+/// Copies whatever the target lacks, then reads the whole target back and verifies it. Calls
+/// `progress` with the last position that is durable in the target.
 ///
-/// The order of steps has reasons:
-/// - Before the first append, the two logs are compared, so that nothing is added to another log.
-/// - An entry and the response to its request are one append, so an interruption can't separate them.
-/// - Responses to refused requests have no entry, so the place where a copy continues doesn't show
-///   which are missing. Therefore all responses are compared at the end.
-/// - The source's head is read again last, because a server that still writes to the source would
-///   make the copy incomplete.
+/// The order of the steps matters:
+/// - The two logs are compared before the first append, so that nothing is added to a different
+///   log.
+/// - An entry and its request's response are one append, so an interruption can't separate them.
+/// - Responses to refused requests have no entry, so the resume position doesn't show which are
+///   missing. All responses are therefore compared at the end.
+/// - The source's head is read again last, because a server that is still writing to the source
+///   would leave the copy incomplete.
 pub async fn copy(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
@@ -86,7 +97,7 @@ pub async fn copy(
     let (end, mut outcomes) = append_missing(from, to, &mut progress).await?;
     let (head, tree) = verify(to).await?;
     outcomes += verify_responses(from, to, Position::START, head.position).await?;
-    // The source may have grown meanwhile, or have rows that its head doesn't include.
+    // The source may have grown in the meantime, or may have rows beyond its recorded head.
     let later = from.raw_after(row_position(end.position), 1).await.map_err(CopyError::Source)?;
     let source = from.head().await.map_err(CopyError::Source)?;
     if source == end && !later.is_empty() {
@@ -106,9 +117,12 @@ pub async fn copy(
     Ok(Copied { entries, outcomes, head, tree })
 }
 
-/// Like [`copy`], but a server can write to the source meanwhile, and only the added entries are read back. Returns the
-/// target's new head. Only an empty target gets the responses to refused requests, because the new ones can't be found
-/// without reading all. Such a request had no effect, so it can be decided again.
+/// Copies incrementally from a live source, and returns the target's new head.
+///
+/// Unlike [`copy`], this allows a server to write to the source concurrently, and reads back only
+/// the added entries. Responses to refused requests are copied only to an empty target, because
+/// finding new ones would mean reading them all. That is safe: a refused request had no effect, so
+/// it can be decided again.
 pub async fn catch_up(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
@@ -125,7 +139,8 @@ pub async fn catch_up(
     Ok(end)
 }
 
-/// Appends entries that continue the target, and have no stored responses.
+/// Appends the entries of an export, which must continue from the target's head. An export has no
+/// stored responses.
 pub async fn append_export(
     export: ExportReader<impl BufRead>,
     to: &dyn AppendLog,
@@ -139,16 +154,17 @@ pub async fn append_export(
     writer.finish().await
 }
 
-/// Appends the entries that the target lacks, each with its response. Returns the head that the source had at the
-/// beginning, and the number of responses. After a crash the target is a shorter copy.
+/// Appends the entries that the target lacks, each with its response. Returns the source's head at
+/// the start, and the number of responses copied. A crash leaves the target as a valid prefix of
+/// the source.
 async fn append_missing(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
     progress: &mut impl FnMut(Position),
 ) -> Result<(Head, u64), CopyError> {
     let start = to.head();
-    // The head is read before the responses, so that the responses of all entries up to here are among
-    // them. A later entry would be copied without its response, and nobody would notice.
+    // Read the head before the responses, so that they cover every entry up to it. A later entry
+    // would be silently copied without its response.
     let end = from.head().await.map_err(CopyError::Source)?;
     check_same(from, end, to, start).await?;
     let mut responses = responses_after(from, start.position).await?;
@@ -172,8 +188,8 @@ async fn append_missing(
     Ok((end, outcomes))
 }
 
-/// Verifies the whole source before anything is written. Ignores entries that are appended
-/// meanwhile.
+/// Verifies the source's whole hash chain and returns its head. Call it before writing anything.
+/// Entries appended in the meantime are ignored.
 pub async fn check(from: &mut dyn RawLog) -> Result<Head, CopyError> {
     let end = from.head().await.map_err(CopyError::Source)?;
     let mut chain = HashChain::start();
@@ -191,7 +207,7 @@ pub async fn check(from: &mut dyn RawLog) -> Result<Head, CopyError> {
                 return Err(CopyError::Source(ReadError::corrupt(head.position, reason)));
             }
             if head.position == end.position && head.leaf != end.leaf {
-                let reason = "the log's head has another hash";
+                let reason = "its hash differs from the log's recorded head";
                 return Err(CopyError::Source(ReadError::corrupt(head.position, reason)));
             }
         }
@@ -203,7 +219,7 @@ pub async fn check(from: &mut dyn RawLog) -> Result<Head, CopyError> {
     Ok(end)
 }
 
-/// Checks that the source begins with what the target has.
+/// Checks that the target is a prefix of the source.
 async fn check_same(
     from: &mut dyn RawLog,
     source: Head,
@@ -229,8 +245,8 @@ async fn check_same(
     if same { Ok(()) } else { Err(CopyError::Diverged { position: target.position }) }
 }
 
-/// The source's responses to requests whose entries the target lacks, by the position of the entry.
-/// Responses are stored together with their entries, so the target has those of its own.
+/// Returns the source's responses for the entries after `copied`, keyed by position. The target
+/// already has the earlier ones, because a response is stored atomically with its entry.
 async fn responses_after(
     from: &mut dyn RawLog,
     copied: Position,
@@ -242,14 +258,14 @@ async fn responses_after(
     Ok(missing.collect())
 }
 
-/// Appends entries to the target in batches, several at the same time.
+/// Appends entries to the target in pipelined batches.
 struct TargetWriter<'a, P> {
     to: &'a dyn AppendLog,
     progress: P,
-    /// The entries of the next batch, and their size.
+    /// The entries of the next batch. `bytes` is their total size.
     entries: Vec<RawEntry>,
     bytes: usize,
-    /// The batches that are being written, the oldest one first.
+    /// The batches in flight, oldest first.
     pending: VecDeque<BoxFuture<'static, Result<Appended, AppendError>>>,
 }
 
@@ -258,7 +274,8 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
         Self { to, progress, entries: Vec::new(), bytes: 0, pending: VecDeque::new() }
     }
 
-    /// Adds an entry. One with a response is an append of its own, because the response has room for one position.
+    /// Adds an entry. An entry with a response gets its own append, because a response refers to
+    /// exactly one position.
     async fn add(
         &mut self,
         pair: RawEntry,
@@ -287,7 +304,7 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
         Ok(())
     }
 
-    /// Waits until at most `max_pending` batches are being written.
+    /// Waits until at most `max_pending` batches are in flight.
     async fn wait_until_at_most(&mut self, max_pending: usize) -> Result<(), CopyError> {
         while self.pending.len() > max_pending
             && let Some(oldest) = self.pending.pop_front()
@@ -298,8 +315,10 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
     }
 }
 
-/// Compares the stored responses of both logs after `start` and up to `end`. From [`Position::START`] on, it also copies
-/// those to refused requests, and returns their number. Reads the responses again, because there may be new ones.
+/// Checks that the target has the source's responses for the entries after `start`, up to `end`.
+///
+/// If `start` is [`Position::START`], also copies the missing responses to refused requests, and
+/// returns how many. The responses are read afresh, because new ones may have been added.
 async fn verify_responses(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
@@ -340,7 +359,8 @@ async fn verify(log: &dyn AppendLog) -> Result<(Head, TreeHead), CopyError> {
     Ok((head, tree))
 }
 
-/// Verifies the target's entries after `start`, and returns the last one. Passes each leaf to `add_leaf`.
+/// Verifies the target's entries after `start`, passes each leaf hash to `add_leaf`, and returns
+/// the resulting head.
 async fn read_back(
     log: &dyn AppendLog,
     start: Head,
@@ -361,7 +381,7 @@ async fn read_back(
     Ok(chain.head())
 }
 
-/// A position as the column of a row has it.
+/// Converts a position to the signed integer that backends store.
 fn row_position(position: Position) -> i64 {
     crate::sql::integer(position.get())
 }
@@ -385,7 +405,7 @@ mod tests {
         Append { idempotency: Some(idempotency), ..append }
     }
 
-    /// A source that gets another request right after its responses were read.
+    /// A source that receives another request right after its responses have been read.
     struct Busy {
         log: MemoryLog,
         meanwhile: Option<Append>,
@@ -467,7 +487,7 @@ mod tests {
         assert!(matches!(refused, Err(CopyError::Response { ref key, .. }) if key == "first"));
     }
 
-    /// For example a signer's copy that is older than another one.
+    /// For example, one signer's copy of the log may be older than another's.
     #[tokio::test]
     async fn a_source_that_the_target_continues_is_not_another_log() {
         let mut short = MemoryLog::default();

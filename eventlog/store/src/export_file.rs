@@ -1,5 +1,5 @@
-//! Reads an export or a signer's copy of the log (`log.jsonl`), to copy its entries into another
-//! log. It doesn't verify them.
+//! Reads an export file, or a signer's copy of the log (`log.jsonl`), as a [`RawLog`], so that it
+//! can be the source of [`crate::copy::copy`]. The entries are not verified here.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -13,9 +13,9 @@ use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::OpenError;
 use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError};
 
-/// Reads the file from the beginning. An entry's position is its place in the file.
+/// A sequential reader of an exported log. An entry's position is its ordinal in the file.
 ///
-/// An incomplete last entry is ignored. A signer that was killed during a write leaves one, and
+/// A truncated last entry is ignored. A signer that is killed during a write leaves one behind, and
 /// never acknowledged it.
 pub struct ExportFile {
     path: PathBuf,
@@ -25,6 +25,7 @@ pub struct ExportFile {
 }
 
 impl ExportFile {
+    /// Opens the file at `path`, or returns [`OpenError::Unavailable`] if it can't be opened.
     pub fn open(path: &Path) -> Result<Self, OpenError> {
         Ok(Self { path: path.to_owned(), reader: reader(path)?, next: 1 })
     }
@@ -55,6 +56,7 @@ impl ExportFile {
         }
     }
 
+    /// Scans the whole file to find its last entry.
     fn read_head(&mut self) -> Result<Head, ReadError> {
         self.rewind()?;
         let mut head = Head::EMPTY;
@@ -105,7 +107,7 @@ impl RawLog for ExportFile {
         Box::pin(async move { self.read_page(after, limit) })
     }
 
-    /// An export contains no responses.
+    /// An export contains no stored responses.
     fn outcomes(&mut self, _after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
         Box::pin(async { Ok(Vec::new()) })
     }
@@ -151,7 +153,7 @@ mod tests {
         let mut source = ExportFile::open(&export).unwrap();
         let copied = copy(&mut source, &restored, |_| ()).await.unwrap();
         assert_eq!((copied.entries, copied.head), (15, log.head()));
-        // A signer that is killed leaves an incomplete entry.
+        // A signer that is killed mid-write leaves a truncated entry.
         let mut file = File::options().append(true).open(&export).unwrap();
         file.write_all(b"{\"position\":36,").unwrap();
         let again = copy(&mut source, &restored, |_| ()).await.unwrap();

@@ -1,32 +1,38 @@
-//! Values that servers keep besides the log, such as sessions and tokens. Several processes can use
-//! them at once. Nothing is cached, so all of them see a change as soon as it is made.
+//! A key-value store for server state that is kept outside the event log, such as sessions and API
+//! tokens.
+//!
+//! Writes are atomic compare-and-swap operations, so several processes can use the store
+//! concurrently. Nothing is cached, so each of them sees a change immediately. The SQLite and
+//! PostgreSQL backends share the SQL in this module.
 
 use uuid::Uuid;
 
 use crate::log::BoxFuture;
 use crate::sql::integer;
 
-// The statements of both databases. SQLite gets `?1` for `$1`.
+// The statements for both databases. For SQLite, `$1` is rewritten to `?1`.
 pub(crate) const GET: &str = "SELECT key, version, value FROM key_values WHERE key = $1";
 pub(crate) const LIST: &str =
     "SELECT key, version, value FROM key_values WHERE key >= $1 AND key < $2 ORDER BY key";
 
-// These have the parameters of a `Change`, in the order of its fields. They affect no row if the value isn't as it was read.
+// These take the fields of a `Change` as parameters, in order. They affect no row if the value has
+// changed since it was read.
 const CREATE: &str = "INSERT INTO key_values (key, version, value) VALUES ($1, $3, $4)
     ON CONFLICT DO NOTHING";
 const REPLACE: &str = "UPDATE key_values SET version = $3, value = $4
     WHERE key = $1 AND version = $2";
 const DELETE: &str = "DELETE FROM key_values WHERE key = $1 AND version = $2";
-/// Changes nothing, but the row stays locked until all changes are made.
+/// A no-op update that checks the version and locks the row until the transaction ends.
 const KEEP: &str = "UPDATE key_values SET version = $2 WHERE key = $1 AND version = $2";
 
-/// Unavailable: try again later.
+/// The key-value store could not be read or written. Retry later.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("the server's state can't be read or written now: {0}")]
 pub struct KeyValuesError(pub(crate) String);
 
 /// A table of values with unique keys, such as `session/0f3a…`.
 pub trait KeyValues: Send + Sync {
+    /// Returns the value stored under `key`, if there is one.
     fn get<'a>(
         &'a self,
         key: &'a str,
@@ -38,62 +44,70 @@ pub trait KeyValues: Send + Sync {
         prefix: &'a str,
     ) -> BoxFuture<'a, Result<Vec<StoredValue>, KeyValuesError>>;
 
-    /// Makes all changes durably, or none. Returns `false` if somebody has changed one of the values
-    /// since it was read. Then the caller must read again and decide anew.
+    /// Applies all changes atomically and durably.
+    ///
+    /// Returns `false` and changes nothing if another writer has modified one of the values since
+    /// it was read. The caller must then read again and retry.
     fn write(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<bool, KeyValuesError>>;
 }
 
-/// A value as it was read.
+/// A value with the version at which it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredValue {
+    /// The value's unique key.
     pub key: String,
+    /// The stored bytes.
     pub value: Vec<u8>,
-    /// Differs after each change.
+    /// Changes with every write.
     pub(crate) version: i64,
 }
 
-/// A change that is made only if the value is still as it was read.
+/// A conditional write, which applies only if the value is unchanged since it was read.
 #[derive(Debug, Clone)]
 pub struct Change {
     pub(crate) key: String,
     pub(crate) expected_version: i64,
-    /// The value's version after the change. It is random, so that a value that was deleted and
-    /// created again has another version.
+    /// The version after the change. It is random, so that a value that is deleted and recreated
+    /// doesn't repeat a version (the ABA problem).
     pub(crate) version: i64,
     pub(crate) value: Vec<u8>,
     pub(crate) statement: &'static str,
 }
 
 impl Change {
-    /// Creates a value, unless there is one with this key.
+    /// Creates a value, provided that the key doesn't exist yet.
     pub fn create(key: String, value: Vec<u8>) -> Self {
         Self::new(CREATE, key, 0, value)
     }
 
+    /// Replaces `stored` with `value`.
     pub fn replace(stored: &StoredValue, value: Vec<u8>) -> Self {
         Self::new(REPLACE, stored.key.clone(), stored.version, value)
     }
 
+    /// Deletes `stored`.
     pub fn delete(stored: &StoredValue) -> Self {
         Self::new(DELETE, stored.key.clone(), stored.version, Vec::new())
     }
 
-    /// Changes nothing, but the other changes are made only if nobody has changed this value.
+    /// Leaves `stored` as it is, but makes the other changes in the write conditional on it being
+    /// unmodified.
     pub fn keep(stored: &StoredValue) -> Self {
         Self::new(KEEP, stored.key.clone(), stored.version, Vec::new())
     }
 
     fn new(statement: &'static str, key: String, expected_version: i64, value: Vec<u8>) -> Self {
         let (random_bits, _) = Uuid::new_v4().as_u64_pair();
-        // One bit less, because databases store signed numbers.
+        // Drop one bit, because the databases store signed integers.
         Self { key, expected_version, version: integer(random_bits >> 1), value, statement }
     }
 }
 
-/// Sorts changes by key, so that two writers that change the same values can't wait for each other.
+/// Sorts changes by key, so that concurrent writers lock rows in the same order and can't deadlock.
+/// Rejects duplicate keys.
 pub(crate) fn sorted(mut changes: Vec<Change>) -> Result<Vec<Change>, KeyValuesError> {
     changes.sort_by(|left, right| left.key.cmp(&right.key));
-    // The second change of a value would always find another version than it expects.
+    // A second change to the same key would always fail its version check.
     let is_twice = |pair: &[Change]| matches!(pair, [left, right] if left.key == right.key);
     if changes.windows(2).any(is_twice) {
         return Err(KeyValuesError("one write changes a value twice".to_owned()));
@@ -101,8 +115,8 @@ pub(crate) fn sorted(mut changes: Vec<Change>) -> Result<Vec<Change>, KeyValuesE
     Ok(changes)
 }
 
-/// The end of the range of keys that begin with `prefix`. Both databases compare bytes, and no
-/// character has greater ones than this.
+/// Returns the exclusive upper bound of the keys that begin with `prefix`. Both databases compare
+/// bytewise, and no character sorts after `char::MAX`.
 pub(crate) fn end(prefix: &str) -> String {
     format!("{prefix}{}", char::MAX)
 }

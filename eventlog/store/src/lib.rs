@@ -1,14 +1,17 @@
-//! The append-only log: the traits that every backend implements, and the backends for SQLite and
-//! PostgreSQL. KurrentDB has its own crate, `eventlog/kurrentdb`, because its client takes long to
-//! build and auditors don't need it.
+//! Storage for Strongroom's append-only event log: the traits that every backend implements, and
+//! the SQLite and PostgreSQL backends.
 //!
-//! Readers see only durable entries, and an append is durable when it gets a response. A backend that
-//! can't guarantee this any more stops for good.
+//! The entry format and proofs are defined in `strongroom_eventlog`. The KurrentDB backend is a
+//! separate crate, `eventlog/kurrentdb`, because its client is slow to build and auditors don't
+//! need it.
+//!
+//! Readers see only durable entries, and an append is durable by the time it is acknowledged. A
+//! backend that can no longer guarantee this stops permanently.
 //!
 //! # Example
 //!
 //! ```
-//! use strongroom_eventlog::{Digest, Entry, Payload, export::Pair};
+//! use strongroom_eventlog::{Digest, Entry, Payload, export::RawEntry};
 //! use strongroom_store::{Append, AppendLog as _, Position, ReadLog as _, SqliteLog};
 //!
 //! # #[tokio::main]
@@ -21,7 +24,7 @@
 //!     payload_root: Payload::parse(&payload)?.root(),
 //!     prev: Digest::ZERO,
 //! };
-//! let entries = vec![Pair { entry: entry.encode()?, payload }];
+//! let entries = vec![RawEntry { entry: entry.encode()?, payload }];
 //!
 //! # let directory = tempfile::tempdir()?;
 //! let log = SqliteLog::open(directory.path().join("log.db"))?;
@@ -35,14 +38,17 @@
 //!
 //! # Where to start
 //!
-//! - [`ReadLog`] and [`AppendLog`]: what every log can do
-//! - [`Append`] and [`Record`]: what is written and read
-//! - [`LogLocation`]: opens the log that a setting names
+//! - [`ReadLog`] and [`AppendLog`]: the interface of every backend
+//! - [`Append`] and [`Record`]: the units of writing and reading
+//! - [`LogLocation`]: opens the log at a configured location
 //! - [`SqliteLog`] and [`PostgresLog`]: the backends
-//! - [`inclusion`] and [`consistency`]: proofs from a stored log
-//! - [`backend`]: the parts for a new backend. It must pass the tests in `eventlog/testkit/`
+//! - [`inclusion`] and [`consistency`]: Merkle proofs from a stored log
+//! - [`backend`]: building blocks for a new backend, which must pass the conformance tests in
+//!   `eventlog/testkit/`
 
-// The shared test code names this crate as other crates do.
+#![warn(missing_docs)]
+
+// The shared conformance tests refer to this crate by its external name.
 #[cfg(test)]
 extern crate self as strongroom_store;
 
@@ -83,7 +89,7 @@ pub use sqlite::{
     read_only::{ReadOnlyError, open_read_only},
 };
 
-/// Code that all backends share, also those in other crates.
+/// Building blocks shared by all backends, including those in other crates.
 pub mod backend {
     pub use crate::log::SplitLog;
     pub use crate::read::Continuity;

@@ -1,4 +1,8 @@
-//! Opens a log from its location: a file or a PostgreSQL address.
+//! Parses the configured location of an event log, and opens the matching backend.
+//!
+//! The server and the audit tools go through [`LogLocation`], so that they work the same with a
+//! SQLite file and a PostgreSQL database. KurrentDB URLs are parsed here too, but the
+//! `eventlog/kurrentdb` crate opens them.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,51 +18,69 @@ use crate::sqlite::SqliteLog;
 use crate::sqlite::audit::SqliteAudit;
 use crate::sqlite::key_values::SqliteKeyValues;
 
-/// Where a log is: `PATH` or `sqlite:PATH`, `postgres://user@host:port[,host:port…]/database`,
-/// `kurrentdb://host:port` (or `esdb://…`). Never contains a password.
+/// The location of an event log. Parsing rejects a URL that contains a password.
+///
+/// The accepted forms are:
+///
+/// - `PATH` or `sqlite:PATH`
+/// - `postgres://user@host:port[,host:port…]/database`
+/// - `kurrentdb://host:port` or `esdb://host:port`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogLocation {
+    /// The path of a SQLite database file.
     Sqlite(PathBuf),
+    /// A PostgreSQL URL, which may list several hosts.
     Postgres(String),
-    /// A KurrentDB or EventStoreDB server. Only the crate `eventlog/kurrentdb` opens it.
+    /// A KurrentDB or EventStoreDB URL. Only the `eventlog/kurrentdb` crate can open it.
     Kurrent(String),
 }
 
+/// The reason why a string is not a valid [`LogLocation`].
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LocationError {
+    /// The string, or the path after `sqlite:`, is empty.
     #[error(
-        "the location of the log is empty: write a path, sqlite:PATH, postgres://… or kurrentdb://…"
+        "the log location is empty: use a path, sqlite:PATH, postgres://… or kurrentdb://…"
     )]
     Empty,
+    /// No backend handles the URL's scheme.
     #[error(
-        "{scheme}:// is not supported for the log: write a path, sqlite:PATH, postgres://… or \
-         kurrentdb://…"
+        "{scheme}:// is not supported for the log: use a path, sqlite:PATH, postgres://… or \
+        kurrentdb://…"
     )]
     Scheme { scheme: String },
-    /// Others can see a URL: in process lists, shell histories and logs.
+    /// The URL contains a password, which would leak through process lists, shell histories and
+    /// logs.
     #[error(
         "a {scheme}:// URL must not contain a password: write user@host, and put the password into \
          a file with mode 0600"
     )]
     Password { scheme: String },
+    /// The URL has no host, or an empty one in its host list.
     #[error("the {scheme}:// URL has no host: write {scheme}://host")]
     NoHost { scheme: String },
 }
 
 impl LogLocation {
-    /// Returns `true` for PostgreSQL with several hosts.
+    /// Returns `true` for a PostgreSQL URL that lists several hosts.
     pub fn is_postgres_cluster(&self) -> bool {
         matches!(self, Self::Postgres(url) if url_of_each_host(url).len() > 1)
     }
 
-    /// Opens the log for appending, and creates it if there is none. Only one process can have it
-    /// open.
+    /// Opens the log for appending, creating it if necessary.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError::Locked`] if another process has the log open for appending,
+    /// [`OpenError::Corrupt`] if its tail fails verification, and [`OpenError::Refused`] for a
+    /// KurrentDB location.
     pub async fn open(&self, options: &StoreOptions) -> Result<Arc<dyn AppendLog>, OpenError> {
         match self {
             Self::Sqlite(path) => {
                 let path = path.clone();
                 let options = options.clone();
-                // Verifying the end of the log takes a while, and blocks.
+                // Opening verifies the tail of the log, which is slow and blocks.
                 let open = move || SqliteLog::open_with(path, &options);
                 Ok(Arc::new(blocking(open).await?))
             }
@@ -67,8 +89,9 @@ impl LogLocation {
         }
     }
 
-    /// Opens the log for an audit, without checking it. Of the options only the password file is
-    /// used.
+    /// Opens the log read-only for an audit, without verifying it.
+    ///
+    /// Only [`StoreOptions::password_file`] is used from `options`.
     pub async fn audit(&self, options: &StoreOptions) -> Result<Box<dyn RawLog>, OpenError> {
         match self {
             Self::Sqlite(path) => {
@@ -80,8 +103,11 @@ impl LogLocation {
         }
     }
 
-    /// Opens the values that the log's servers share. On PostgreSQL they are in the log's database,
-    /// which must have the log's tables. Otherwise they are in `file`, which is created if needed.
+    /// Opens the key-value store for server state that is kept outside the log, such as sessions.
+    ///
+    /// On PostgreSQL the store is in the log's database, where all servers share it, and the log's
+    /// tables must already exist. For other backends it is the SQLite database `file`, which is
+    /// created if necessary.
     pub async fn key_values(
         &self,
         options: &StoreOptions,
@@ -95,7 +121,10 @@ impl LogLocation {
     }
 }
 
-/// Turns `postgres://user@db1,db2/ledger` into `postgres://user@db1/ledger` and `postgres://user@db2/ledger`.
+/// Splits a multi-host URL into one URL per host.
+///
+/// `postgres://user@db1,db2/ledger` becomes `postgres://user@db1/ledger` and
+/// `postgres://user@db2/ledger`.
 pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
@@ -105,13 +134,13 @@ pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
 
 fn no_kurrentdb() -> OpenError {
     OpenError::Refused(
-        "this program can't read from KurrentDB: write an export with `strongroom-server ledger export` \
-         on the server, and read that"
+        "this binary can't read from KurrentDB: run `strongroom-server ledger export` on the \
+        server, and read the export instead"
             .to_owned(),
     )
 }
 
-/// Opens a log on a thread where it can block.
+/// Runs `open` on Tokio's blocking thread pool.
 async fn blocking<T: Send + 'static>(
     open: impl FnOnce() -> Result<T, OpenError> + Send + 'static,
 ) -> Result<T, OpenError> {
@@ -139,10 +168,11 @@ impl FromStr for LogLocation {
     }
 }
 
-/// Allows a user but no password, and requires a host. The backend checks the rest.
+/// Requires a host and rejects a password. `rest` is the URL after `://`. The backend validates
+/// everything else.
 fn check_url(scheme: &str, rest: &str) -> Result<(), LocationError> {
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    // Everything before the last `@`, so that no unusual character hides a password.
+    // Take everything before the last `@`, so that a `/` or `@` in a password can't hide it.
     let user = rest.rsplit_once('@').map_or("", |(user, _)| user);
     let query = rest.split_once('?').map_or("", |(_, query)| query).to_ascii_lowercase();
     let names_password = query.split(['&', '#']).any(|pair| {
@@ -153,7 +183,7 @@ fn check_url(scheme: &str, rest: &str) -> Result<(), LocationError> {
         return Err(LocationError::Password { scheme: scheme.to_owned() });
     }
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    // A query can name a socket's directory: postgres:///db?host=/run/postgresql.
+    // The host may instead be a Unix socket directory: `postgres:///db?host=/run/postgresql`.
     let names_host = query.split('&').any(|pair| pair.starts_with("host="));
     if host.split(',').any(str::is_empty) && !names_host {
         return Err(LocationError::NoHost { scheme: scheme.to_owned() });
@@ -236,7 +266,7 @@ mod tests {
         assert!(matches!(parsed("esdb://me@"), Err(LocationError::NoHost { .. })));
     }
 
-    /// The audit tool doesn't link the client.
+    /// The audit tool doesn't link the KurrentDB client.
     #[tokio::test]
     async fn a_log_on_kurrentdb_is_read_from_an_export() {
         let location = parsed("kurrentdb://localhost").unwrap();

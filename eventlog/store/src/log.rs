@@ -1,4 +1,10 @@
-//! The traits that every backend implements.
+//! The traits that every event log backend implements.
+//!
+//! The server uses [`AppendLog`] and [`ReadLog`], which return only durable, checked entries. Audit
+//! tools use [`RawLog`], which returns rows as stored so that they can diagnose corruption.
+//!
+//! The *head* is the position and hash of the last entry. An *outcome* is the response stored under
+//! a request's idempotency key, which is replayed if the request is retried.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,57 +16,65 @@ use tokio::sync::watch;
 use crate::append::{Append, AppendError, Appended, Idempotency, StoredOutcome};
 use crate::read::{PAGE_LIMIT, ReadError, Record};
 
-/// The type of futures in traits that are used as `dyn`.
+/// A boxed future, as returned by the methods of `dyn`-compatible traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Reads a log.
+/// Read access to an event log.
 ///
-/// Readers see only durable entries, in order and without gaps. Each record was checked against its
-/// payload, its neighbors on the page, and its place. If an entry is missing or doesn't match, the
-/// response is [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
+/// Readers see only durable entries, in order and without gaps. Each record is checked against its
+/// payload, its neighbors on the page and the position it is stored under. A missing or mismatched
+/// entry yields [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
 pub trait ReadLog: Send + Sync {
-    /// The last durable entry.
+    /// Returns the position and hash of the last durable entry.
     fn head(&self) -> Head;
 
-    /// Returns a page of entries, starting at `from` ([`Position::START`] counts as the first). It
-    /// may be shorter than `limit` (at most [`crate::PAGE_LIMIT`]), but it is empty only at the
-    /// end.
+    /// Returns a page of entries starting at `from`. [`Position::START`] means the first entry.
+    ///
+    /// `limit` is capped at [`crate::PAGE_LIMIT`]. The page may be shorter than `limit`, but it is
+    /// empty only at the end of the log.
     fn read_from(
         &self,
         from: Position,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>>;
 
-    /// Reads a page for a subscription. Many subscriptions want the same newest entries, so a
-    /// backend can read these once for all.
+    /// Reads a page for a [`Subscription`].
+    ///
+    /// Subscriptions tend to request the same recent entries, so a backend may override this to
+    /// serve them all from one read.
     fn read_next(&self, from: Position) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
         self.read_from(from, PAGE_LIMIT)
     }
 
-    /// The stored response for a caller's idempotency key.
+    /// Returns the outcome stored under `caller`'s idempotency key, if any.
     fn outcome<'a>(
         &'a self,
         caller: &'a str,
         key: &'a str,
     ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>>;
 
-    /// Returns the hashes of tiles of the Merkle tree. The leaf `n` is the entry at position `n +
-    /// 1`. The caller can ask for fewer hashes of a tile than it has.
+    /// Returns the hashes in each of the given Merkle tree tiles.
     ///
-    /// Fails with [`ReadError::Unavailable`] if a tile reaches beyond the durable head, and with
-    /// [`ReadError::Corrupt`] if hashes are missing. The hashes are not verified here, but by
-    /// `tree_head`, `inclusion` and `consistency`.
+    /// Leaf `n` is the entry at position `n + 1`. The caller may request a prefix of a tile. The
+    /// hashes are unverified: see [`crate::tree_head`], [`crate::inclusion`] and
+    /// [`crate::consistency`].
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Unavailable`] if a tile extends past the durable head, and
+    /// [`ReadError::Corrupt`] if hashes are missing.
     fn tiles<'a>(&'a self, tiles: &'a [Tile])
     -> BoxFuture<'a, Result<Vec<Vec<Digest>>, ReadError>>;
 
-    /// Returns all entries from `from` on, including future ones as they become durable.
+    /// Subscribes to all entries starting at `from`, including future ones as they become durable.
     fn subscribe(&self, from: Position) -> Subscription;
 }
 
-/// A log that reads with a part of itself. Subscriptions keep only that part, so they don't keep the
-/// log open for writing.
+/// A log that delegates [`ReadLog`] to a separate read half.
+///
+/// Subscriptions hold only the read half, so they don't keep the log open for writing.
 pub trait SplitLog: Send + Sync {
-    /// The part that reads.
+    /// Returns the read half.
     fn reading(&self) -> &dyn ReadLog;
 }
 
@@ -97,30 +111,38 @@ impl<T: SplitLog> ReadLog for T {
     }
 }
 
+/// Write access to an event log. Only one process at a time can have it.
 pub trait AppendLog: ReadLog {
-    /// Appends all entries or none without changing a byte, and responds when they are durable.
+    /// Appends the entries atomically and byte for byte, and resolves once they are durable.
     ///
-    /// The append has started when this function returns, so dropping the future doesn't cancel it.
-    /// These checks are made in this order: what no log accepts is [`AppendError::Invalid`]. A
-    /// repeated idempotency key gets the stored response, even if the log has grown. If the entries
-    /// don't follow the log's last one, it is [`AppendError::Conflict`]. Refusals store nothing.
+    /// The append has already started when this function returns, so dropping the future doesn't
+    /// cancel it.
     ///
-    /// If the queue is full, the response is immediately [`AppendError::Unavailable`]. After a
-    /// failure that leaves open what is durable, this and every later append fails with
-    /// [`AppendError::Stopped`].
+    /// # Errors
+    ///
+    /// These checks run in order, and a rejected append stores nothing:
+    ///
+    /// 1. [`AppendError::Invalid`] if the append is malformed.
+    /// 2. [`AppendError::KeyUsed`], with the stored outcome, if the request is a retry, even if the
+    ///    log has grown since. [`AppendError::KeyReused`] if its idempotency key belongs to a
+    ///    different request.
+    /// 3. [`AppendError::Conflict`] if the entries don't extend the current head.
+    ///
+    /// A full queue yields [`AppendError::Unavailable`] immediately. After a failure that leaves
+    /// durability in doubt, this and every later append fails with [`AppendError::Stopped`].
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>>;
 
-    /// Why the log has stopped for good. `None` while it works.
+    /// Returns the reason why the log has stopped permanently, or `None` while it accepts appends.
     fn stop_reason(&self) -> Option<String>;
 
-    /// Returns `true` if the database is set to acknowledge appends before a replica has them. Only PostgreSQL has such a
-    /// setting.
+    /// Returns `true` if the database is configured to acknowledge commits before a replica has
+    /// them. Only PostgreSQL has such a setting; other backends return `false`.
     fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
         Box::pin(std::future::ready(Ok(false)))
     }
 }
 
-/// All entries of a log from a position on, in batches, without an end.
+/// A live stream of a log's entries from a given position, delivered in batches.
 pub struct Subscription {
     log: Arc<dyn ReadLog>,
     heads: watch::Receiver<Head>,
@@ -128,13 +150,19 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Only backends need this. Reads from `log` whenever `heads` has a new durable head.
+    /// Creates a subscription that reads from `log` whenever `heads` reports a new durable head.
+    ///
+    /// This is for backends. Other callers use [`ReadLog::subscribe`].
     pub fn new(log: Arc<dyn ReadLog>, heads: watch::Receiver<Head>, from: Position) -> Self {
         Self { log, heads, next: from.max(Position::FIRST) }
     }
 
-    /// Returns the next entries, at least one, and waits if there is none. Canceling loses
-    /// nothing. After the last entry of a closed log it fails with [`ReadError::Closed`].
+    /// Returns the next entries, waiting until there is at least one. This is cancel-safe.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Closed`] after the last entry of a closed log, or any error from reading the
+    /// page.
     pub async fn next_batch(&mut self) -> Result<Vec<Record>, ReadError> {
         let next = self.next;
         let closed = self.heads.wait_for(|head| head.position >= next).await.is_err();
@@ -145,18 +173,18 @@ impl Subscription {
                 Ok(batch)
             }
             None if closed => Err(ReadError::Closed),
-            None => Err(ReadError::corrupt(next, "it is missing, but the head is after it")),
+            None => Err(ReadError::corrupt(next, "the entry is missing, but the head is after it")),
         }
     }
 
-    /// Waits until there is a next entry or the log is closed, without reading.
+    /// Waits until the next entry is available or the log is closed, without reading it.
     pub async fn ready(&mut self) {
         let next = self.next;
         // An error means that the log was closed.
         let _ = self.heads.wait_for(|head| head.position >= next).await;
     }
 
-    /// The position of the next entry that it returns.
+    /// Returns the position of the next entry to be delivered.
     pub const fn position(&self) -> Position {
         self.next
     }
@@ -168,44 +196,53 @@ impl std::fmt::Debug for Subscription {
     }
 }
 
-/// An unchecked row of a log, for tools that report what is wrong with it.
+/// An unverified row of a log, for tools that diagnose corruption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RawRow {
-    /// The position under which it is stored.
+    /// The position that the row is stored under. In a corrupt log it may differ from the one
+    /// inside the entry.
     pub stored_position: i64,
+    /// The encoded entry, exactly as stored.
     pub entry: Vec<u8>,
+    /// The entry's payload, exactly as stored.
     pub payload: Vec<u8>,
 }
 
-/// The stored response for an idempotency key, with the key.
+/// A stored outcome together with its idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RawOutcome {
+    /// The caller, key, request hash and response.
     pub idempotency: Idempotency,
-    /// The request's entry. `None` if it was refused.
+    /// The position of the entry that the request produced, or `None` if the request was refused.
     pub position: Option<Position>,
 }
 
 impl RawOutcome {
+    /// Combines a stored outcome with the caller and key that it is stored under.
     pub fn from_stored(caller: String, key: String, stored: StoredOutcome) -> Self {
         let StoredOutcome { request_sha256, outcome, position } = stored;
         Self { idempotency: Idempotency { caller, key, request_sha256, outcome }, position }
     }
 }
 
-/// A log that is opened only for an audit, possibly while a server writes to it.
+/// Unverified, read-only access to a log for an audit. A server may be writing concurrently.
 pub trait RawLog: Send {
-    /// The head that the log claims to have.
+    /// Returns the stored head, without checking it against the entries.
     fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>>;
 
-    /// Returns a page of unchecked rows that are stored after `after` (0 for the first), in the
-    /// order of their stored positions. Empty only at the end.
+    /// Returns a page of unverified rows stored after position `after`, in order of stored
+    /// position.
+    ///
+    /// Pass 0 to start at the first row. The page is empty only at the end of the log.
     fn raw_after(
         &mut self,
         after: i64,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>>;
 
-    /// Returns the stored responses of the entries after a position, unsorted. They need some hundred bytes of memory each.
-    /// Responses to refused requests have no position, and come only with [`Position::START`].
+    /// Returns the outcomes of all entries after position `after`, unsorted.
+    ///
+    /// The result isn't paged, and takes a few hundred bytes of memory per outcome. Outcomes of
+    /// refused requests have no position, and are included only if `after` is [`Position::START`].
     fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>>;
 }

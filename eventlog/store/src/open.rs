@@ -1,33 +1,46 @@
-//! How a log is opened, and why it can't be.
+//! The options for opening an event log and the errors from doing so, shared by all backends.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::read::ReadError;
 
+/// The reason why a log could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Unavailable: another process writes to this log.
+    /// Another process has this log open for writing.
     #[error("another process has this log open for writing: it holds the lock on {path}")]
-    Locked { path: PathBuf },
-    /// This program links a SQLite version that can corrupt a log.
-    #[error("this program uses SQLite {actual}, but needs at least {least}")]
+    Locked {
+    /// The lock file for SQLite, or a description of the database for a database server.
+    path: PathBuf,
+    },
+    /// This binary links a SQLite version that can corrupt a log.
+    #[error("this binary uses SQLite {actual}, but needs at least {least}")]
     SqliteTooOld {
-        /// Such as 3051003 for 3.51.3.
+        /// The linked version in SQLite's numeric form, such as 3051003 for 3.51.3.
         actual: i32,
+        /// The minimum version, in the same form.
         least: i32,
     },
-    #[error("this is not a log of Strongroom")]
+    /// The file or database doesn't contain an event log.
+    #[error("this is not a Strongroom event log")]
     NotALog,
+    /// The log's storage format is not the one that this binary supports.
     #[error("this log has format {actual}, expected format {expected}")]
-    Format { actual: i32, expected: i32 },
-    /// Refused: a human must change the log's location, its options, or the database's settings.
+    Format {
+    /// The format version recorded in the log.
+    actual: i32,
+    /// The supported format version.
+    expected: i32,
+    },
+    /// Retrying won't help: an operator must fix the log's location, its options or the database's
+    /// settings.
     #[error("{0}")]
     Refused(String),
-    /// Corrupt: the log is invalid. Stop and alert an operator.
+    /// The log is corrupt. Stop and alert an operator.
     #[error(transparent)]
     Corrupt(ReadError),
-    /// Unavailable: try again later.
+    /// A possibly transient failure. Retry later.
     #[error("the log cannot be opened now: {0}")]
     Unavailable(String),
 }
@@ -48,19 +61,21 @@ impl From<ReadError> for OpenError {
     }
 }
 
-/// How a log is used. The defaults acknowledge each append as soon as possible.
+/// Tuning options and credentials for a log. The defaults minimize the latency of each append.
 #[derive(Clone)]
 pub struct StoreOptions {
-    /// How many appends can wait. Further ones are refused immediately.
+    /// The capacity of the append queue. Appends are rejected immediately while it is full.
     pub queue: usize,
-    /// How many appends can share one fsync.
+    /// The maximum number of appends in one group commit, which shares a single fsync.
     pub batch: usize,
-    /// The longest pause between two commits on SQLite while many callers append at once. With a pause, more of them
-    /// share a commit, which saves processor time. A single caller never waits.
+    /// The longest pause between two SQLite commits under concurrent load.
+    ///
+    /// Pausing lets more appends share a commit, which saves CPU time. A lone caller is never
+    /// delayed.
     pub max_commit_pause: Duration,
-    /// How many callers can read at the same time.
+    /// The number of connections for concurrent reads.
     pub readers: usize,
-    /// The file with the database's password, mode 0600. SQLite needs none.
+    /// The file that holds the database password, with mode 0600. Unused for SQLite.
     pub password_file: Option<PathBuf>,
 }
 

@@ -1,4 +1,7 @@
-//! A database's password, from a file that only its owner can read.
+//! Reads a database password from a file that only its owner can access.
+//!
+//! Log URLs must not contain passwords, so backends that connect to a database server load theirs
+//! from [`crate::StoreOptions::password_file`].
 
 use std::fs::File;
 use std::io::Read;
@@ -9,18 +12,24 @@ use zeroize::Zeroizing;
 
 use crate::open::OpenError;
 
-/// More is not a password, but the wrong file, which must not be read completely.
+/// Anything longer is assumed to be the wrong file, and is not read to the end.
 const MAX_BYTES: u16 = 4096;
-/// The permissions of everybody but the owner.
+/// The permission bits for group and others.
 const GROUP_AND_OTHERS: u32 = 0o077;
 
-/// Wiped on drop. It can't be printed.
+/// A database password. It is zeroized on drop, and implements neither `Debug` nor `Display`.
 pub struct Password(Zeroizing<String>);
 
 impl Password {
-    /// Reads the password, without one line feed at its end.
+    /// Reads the password from `path`, stripping one trailing newline.
     ///
-    /// The mode is checked on the open file, so that nobody can replace the file in between.
+    /// Permissions are checked on the open handle, so the file can't be swapped between the check
+    /// and the read.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError::Refused`] if group or others have any access, or if the file isn't a single
+    /// line of 1 to 4096 bytes. [`OpenError::Unavailable`] if it can't be read.
     pub fn read(path: &Path) -> Result<Self, OpenError> {
         let name = path.display();
         let unavailable = |error: std::io::Error| {
@@ -30,11 +39,11 @@ impl Password {
         let mode = file.metadata().map_err(unavailable)?.mode() & 0o7777;
         if mode & GROUP_AND_OTHERS != 0 {
             return Err(OpenError::Refused(format!(
-                "the password file {name} has mode {mode:04o}, so others than its owner have \
-                 access: set it to 0600"
+                "the password file {name} has mode {mode:04o}, so other users can access it: \
+                set it to 0600"
             )));
         }
-        // Allocates the final size, because a buffer that grows leaves copies behind.
+        // Allocate up front, because reallocating would leave copies that are never zeroized.
         let mut text = Zeroizing::new(String::with_capacity(usize::from(MAX_BYTES) + 1));
         file.take(u64::from(MAX_BYTES) + 1).read_to_string(&mut text).map_err(unavailable)?;
         if text.ends_with('\n') {
@@ -48,6 +57,7 @@ impl Password {
         Ok(Self(text))
     }
 
+    /// Returns the plaintext password. Never log it.
     pub fn expose(&self) -> &str {
         &self.0
     }

@@ -1,7 +1,9 @@
-//! Proves that a stored log contains an entry, or that it continues a shorter one. Such a proof is
-//! a list of hashes of the log's Merkle tree. They follow from tiles, rows of up to 256 hashes,
-//! which every backend provides. Each proof is verified before it is returned, so corrupt tiles are
-//! found here.
+//! Merkle inclusion and consistency proofs for a stored log, on any backend.
+//!
+//! An inclusion proof shows that the log contains an entry, and a consistency proof that it extends
+//! an earlier version of itself. Both are computed from *tiles*: runs of up to 256 hashes at one
+//! level of the tree. Each proof is verified before it is returned, which is where corrupt tiles
+//! are detected.
 
 use strongroom_eventlog::tree::{
     TILE_WIDTH, consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root,
@@ -13,16 +15,24 @@ use crate::log::ReadLog;
 use crate::read::ReadError;
 use crate::tree::{corrupt, no_proof};
 
-/// The tree over the first `size` entries. Fails with [`ReadError::Unavailable`] if the log is
-/// shorter.
+/// Returns the size and root hash of the Merkle tree over the first `size` entries.
+///
+/// # Errors
+///
+/// [`ReadError::Unavailable`] if the log has fewer entries.
 pub async fn tree_head(log: &dyn ReadLog, size: u64) -> Result<TreeHead, ReadError> {
     check_size(log, size)?;
     let tiles = read_tiles(log, root_tiles(size)).await?;
     head_of(size, &tiles)
 }
 
-/// The audit path of the entry at `position` in the tree of the first `size` entries. Fails with
-/// [`ReadError::Unavailable`] if the entry isn't among them.
+/// Returns the inclusion proof (audit path) for the entry at `position` in the tree over the first
+/// `size` entries.
+///
+/// # Errors
+///
+/// [`ReadError::Unavailable`] if the entry is not in that tree or the log has fewer than `size`
+/// entries. [`ReadError::Corrupt`] if the stored hashes yield no valid proof.
 pub async fn inclusion(
     log: &dyn ReadLog,
     position: Position,
@@ -47,8 +57,13 @@ pub async fn inclusion(
     Ok(path)
 }
 
-/// Proves that the tree of the first `new` entries begins with the tree of the first `old`. Fails
-/// with [`ReadError::Unavailable`] if `new` is less than `old`, or more than the log has.
+/// Returns the proof that the tree over the first `new` entries extends the tree over the first
+/// `old`.
+///
+/// # Errors
+///
+/// [`ReadError::Unavailable`] if `new` is less than `old` or exceeds the length of the log.
+/// [`ReadError::Corrupt`] if the stored hashes yield no valid proof.
 pub async fn consistency(log: &dyn ReadLog, old: u64, new: u64) -> Result<Vec<Digest>, ReadError> {
     check_size(log, new)?;
     if old > new {
@@ -71,6 +86,7 @@ fn head_of(size: u64, tiles: &Tiles) -> Result<TreeHead, ReadError> {
     Ok(TreeHead { size, root })
 }
 
+/// Returns the tile that contains leaf `index` in a tree of `size` leaves.
 fn leaf_tile(index: u64, size: u64) -> Result<Tile, ReadError> {
     Tile::in_tree(0, index / u64::from(TILE_WIDTH), size)
         .ok_or_else(|| corrupt(size, "a leaf has no tile"))

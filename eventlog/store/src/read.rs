@@ -1,45 +1,61 @@
-//! The records that readers get from a log, each checked against its payload, and the errors.
+//! The records that a log returns to readers, the integrity checks on them, and read errors.
+//!
+//! Every backend builds its pages with [`Record::checked`] and [`Continuity`]. An *entry* is a
+//! small header that commits to its *payload* and to the previous entry's hash. That hash is called
+//! a *leaf*, because it is also a leaf of the log's Merkle tree.
 
 use strongroom_eventlog::{ChainError, Digest, Entry, EntryRef, Payload, Position, leaf_hash};
 
-/// The most records in one page.
+/// The maximum number of records in one page.
 pub const PAGE_LIMIT: usize = 1000;
-/// In bytes. The last record of a page may exceed it.
+/// The soft size limit of a page, in bytes. The last record may take the page over it.
 pub const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
-/// An entry with its payload, as a reader gets them.
+/// A log entry together with its payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
+    /// The parsed entry.
     pub entry: Entry,
-    /// The entry's bytes, which are hashed.
+    /// The entry's stored encoding, from which its leaf hash is computed.
     pub bytes: Vec<u8>,
+    /// The payload that the entry's `payload_root` commits to.
     pub payload: Vec<u8>,
 }
 
+/// The reason why reading from a log failed.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Corrupt: the log is invalid. Stop and alert an operator.
+    /// The stored data is invalid. Stop and alert an operator. `position` is [`Position::START`] if
+    /// the corruption isn't tied to an entry.
     #[error("the log is corrupt at position {position}: {reason}")]
     Corrupt { position: Position, reason: String },
-    /// Corrupt: the chain's verifier found the corruption.
+    /// Hash chain verification failed, so the log is corrupt. Stop and alert an operator.
     #[error("the log is corrupt: {0}")]
     Chain(#[from] ChainError),
-    /// Unavailable: try again later.
+    /// A possibly transient failure. Retry later.
     #[error("the log cannot be read now: {reason}")]
     Unavailable { reason: String },
-    /// The log was closed or has stopped, and everything was read.
+    /// The log was closed or has stopped, and all its entries have been read.
     #[error("the log was closed: there will be no more entries")]
     Closed,
 }
 
 impl ReadError {
+    /// Creates a [`Self::Corrupt`] error.
     pub fn corrupt(position: Position, reason: impl Into<String>) -> Self {
         Self::Corrupt { position, reason: reason.into() }
     }
 }
 
 impl Record {
-    /// Parses an entry that was stored under `stored_position`, and checks its payload.
+    /// Parses a stored entry, and verifies that it commits to `payload` and belongs at
+    /// `stored_position`.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Chain`] if the entry or payload is malformed or they don't match.
+    /// [`ReadError::Corrupt`] if the position differs.
     pub fn checked(
         stored_position: Position,
         bytes: Vec<u8>,
@@ -59,29 +75,36 @@ impl Record {
             return Err(mismatch.into());
         }
         if entry.position != stored_position {
-            let reason = format!("the entry stored there says position {}", entry.position);
+            let reason = format!("the entry stored there has position {}", entry.position);
             return Err(ReadError::corrupt(stored_position, reason));
         }
         Ok(Self { entry: entry.to_entry(), bytes, payload })
     }
 
+    /// Returns the entry's leaf hash, which the next entry references as `prev`.
     pub fn leaf(&self) -> Digest {
         leaf_hash(&self.bytes)
     }
 }
 
-/// Checks that each record follows the one before.
+/// Verifies that a sequence of records has consecutive positions and an unbroken hash chain.
 pub struct Continuity {
     next: Position,
-    /// The leaf of the last record. `None` before the first.
+    /// The leaf hash of the previous record, or `None` before the first.
     leaf: Option<Digest>,
 }
 
 impl Continuity {
+    /// Starts a sequence at position `from`. The first record's `prev` hash is not checked.
     pub const fn from(from: Position) -> Self {
         Self { next: from, leaf: None }
     }
 
+    /// Checks that `record` is the next in the sequence, and advances past it.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Chain`] if its position or its `prev` hash is not the expected one.
     pub fn follow(&mut self, record: &Record) -> Result<(), ReadError> {
         let expected = self.next;
         let position = record.entry.position;
@@ -97,7 +120,7 @@ impl Continuity {
         Ok(())
     }
 
-    /// The expected position of the next record.
+    /// Returns the expected position of the next record.
     pub const fn next(&self) -> Position {
         self.next
     }

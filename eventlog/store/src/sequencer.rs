@@ -1,10 +1,15 @@
-//! Puts appends into one order. They wait in an [`AppendQueue`], from which the [`Sequencer`] takes them in batches. All appends
-//! of a batch share one transaction and one fsync, and are acknowledged only afterwards. Every backend repeats these steps:
+//! Serializes concurrent appends and groups them into commits, for all backends.
 //!
-//! 1. [`Sequencer::wait`] and [`Sequencer::take_queued`].
-//! 2. It looks up the stored responses for [`Sequencer::keys`], and gives them to [`Sequencer::decide`].
-//! 3. It stores the [`Batch`], and calls [`Sequencer::confirm`]. If nobody knows whether the batch was stored, it calls
-//!    [`Sequencer::stop`] and never tries again, because only opening and verifying the log can find that out.
+//! Callers put appends into an [`AppendQueue`], and the backend's single writer drains it through a
+//! [`Sequencer`]. All appends in a [`Batch`] share one transaction and one fsync, and are
+//! acknowledged only afterward. The writer repeats these steps:
+//!
+//! 1. Collect a batch with [`Sequencer::wait`] and [`Sequencer::take_queued`].
+//! 2. Look up the *outcomes* (responses stored under idempotency keys) for [`Sequencer::keys`], and
+//!    pass them to [`Sequencer::decide`].
+//! 3. Store the [`Batch`] and call [`Sequencer::confirm`]. If the result of the commit is unknown,
+//!    call [`Sequencer::stop`] and never retry: only reopening and verifying the log can determine
+//!    what was stored.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,10 +27,10 @@ use crate::open::StoreOptions;
 use crate::tip::{CheckedAppend, Row, Tip};
 use crate::tree::CompletedHashes;
 
-/// The reason why a log has stopped if its sequencer gave none, because it panicked.
+/// The stop reason of a sequencer that ended without recording one, as after a panic.
 const ENDED: &str = "its sequencer ended";
 
-/// Each append of a batch after the first makes the pause before the next batch so much longer.
+/// Each append in a batch beyond the first adds this much to the pause before the next batch.
 const PAUSE_PER_APPEND: Duration = Duration::from_millis(2);
 
 /// Stored responses, by caller and idempotency key.
@@ -33,18 +38,22 @@ pub type OutcomesByKey = HashMap<(String, String), StoredOutcome>;
 
 type AppendResult = Result<Appended, AppendError>;
 
-/// The callers' end of the queue. Clones share it. Queued appends are still stored after the last one was dropped.
+/// The callers' end of the append queue.
+///
+/// Clones share the queue. Appends that are already queued are still stored after the last clone is
+/// dropped.
 #[derive(Clone)]
 pub struct AppendQueue {
     requests: mpsc::Sender<QueuedAppend>,
     report: Arc<SequencerReport>,
-    /// It is dropped after `requests`, because the thread ends only when the queue is closed.
+    /// Must be dropped after `requests`, because the thread exits only once the queue is closed.
     _thread: Option<Arc<SequencerThread>>,
 }
 
-/// Waits for the end of the thread when it is dropped. Then another process can open the log.
+/// Joins the thread on drop, after which another process can open the log.
 struct SequencerThread(Option<JoinHandle<()>>);
 
+/// Status that the sequencer shares with the callers' end of the queue.
 #[derive(Default)]
 struct SequencerReport {
     /// The reason why the log accepts no more appends.
@@ -57,48 +66,55 @@ struct QueuedAppend {
     caller: oneshot::Sender<AppendResult>,
 }
 
-/// The backend's end of the queue.
+/// The backend's end of the append queue. It forms batches, validates them against the end of the
+/// log, and responds to callers.
 pub struct Sequencer {
     requests: mpsc::Receiver<QueuedAppend>,
     report: Arc<SequencerReport>,
     heads: watch::Sender<Head>,
-    /// The end of what is durable.
+    /// The durable end of the log.
     tip: Tip,
     max_appends: usize,
     max_pause: Duration,
-    /// The pause after the last batch. See [`StoreOptions::max_commit_pause`].
+    /// How long to pause before the next batch. See [`StoreOptions::max_commit_pause`].
     pause: Duration,
-    /// An append that has left the queue, but is in no batch yet.
+    /// An append that has been dequeued, but is not yet in a batch.
     next: Option<QueuedAppend>,
     /// The appends of the next batch.
     appends: Vec<CheckedAppend>,
+    /// The response channel for each of `appends`, in the same order.
     callers: Vec<oneshot::Sender<AppendResult>>,
 }
 
-/// Everything that one transaction stores.
+/// Everything that the backend must store in one transaction.
 pub struct Batch {
     /// The log's head before the batch.
     pub before: Head,
     /// The end of the log after the batch.
     pub tip: Tip,
+    /// The new entries, in order.
     pub rows: Vec<Row>,
+    /// The new responses to store under their idempotency keys.
     pub outcomes: Vec<RawOutcome>,
+    /// The Merkle tiles and subtrees that this batch completes.
     pub completed_hashes: CompletedHashes,
+    /// The result of each append, withheld from its caller until the batch is durable.
     results: Vec<AppendResult>,
 }
 
-/// Starts a thread for a sequencer, so that nothing delays it.
+/// Spawns a dedicated thread for a sequencer, so that other tasks can't delay it.
 pub(crate) fn spawn_thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("sequencer".to_owned()).spawn(run)
 }
 
 impl AppendQueue {
-    /// Lets the last clone wait for the end of the sequencer's thread when it is dropped.
+    /// Attaches the sequencer's thread, which is joined when the last clone of the queue is
+    /// dropped.
     pub(crate) fn with_thread(self, thread: JoinHandle<()>) -> Self {
         Self { _thread: Some(Arc::new(SequencerThread(Some(thread)))), ..self }
     }
 
-    /// Implements [`crate::AppendLog::append`]. `check` refuses what only this backend can't store.
+    /// Implements [`crate::AppendLog::append`]. `check` enforces the backend's own limits.
     pub fn append(
         &self,
         append: Append,
@@ -118,7 +134,8 @@ impl AppendQueue {
     ) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
         let (caller, response) = oneshot::channel();
         match self.requests.try_send(QueuedAppend { checked, caller }) {
-            // If the sequencer ends at this very moment, it may never see the request.
+            // A sequencer that is stopping right now may never see the request, even if it was
+            // queued.
             _ if self.stop_reason().is_some() => Err(self.stopped()),
             Ok(()) => Ok(response),
             Err(TrySendError::Full(_)) => {
@@ -130,7 +147,8 @@ impl AppendQueue {
 
     /// Implements [`crate::AppendLog::stop_reason`].
     pub fn stop_reason(&self) -> Option<String> {
-        // The sequencer records its reason before it closes the queue, so they are read in the other order.
+        // The sequencer records its reason before it closes the queue, so read them in reverse
+        // order.
         let ended = self.requests.is_closed().then(|| ENDED.to_owned());
         self.report.stopped.get().cloned().or(ended)
     }
@@ -153,7 +171,7 @@ impl Drop for SequencerThread {
 }
 
 impl Sequencer {
-    /// Begins after `tip`, the verified end of the log.
+    /// Creates a sequencer and its queue. `tip` must be the verified end of the log.
     pub fn new(tip: Tip, options: &StoreOptions) -> (Self, AppendQueue) {
         let (sender, requests) = mpsc::channel(options.queue.max(1));
         let report = Arc::<SequencerReport>::default();
@@ -173,12 +191,13 @@ impl Sequencer {
         (sequencer, queue)
     }
 
-    /// Follows the last durable entry.
+    /// Returns a receiver that tracks the durable head.
     pub fn heads(&self) -> watch::Receiver<Head> {
         self.heads.subscribe()
     }
 
-    /// Waits for an append. Returns `false` once the log is closed and no append is left. Canceling loses nothing.
+    /// Waits for an append. Returns `false` once the queue is closed and empty. This is
+    /// cancel-safe.
     pub async fn wait(&mut self) -> bool {
         if self.next.is_none() {
             self.next = self.requests.recv().await;
@@ -186,14 +205,18 @@ impl Sequencer {
         self.next.is_some()
     }
 
-    /// Like [`Self::wait`], for a thread without a runtime. First pauses if the last batch had several appends.
+    /// Like [`Self::wait`], for a thread without a runtime. It first pauses if the last batch had
+    /// several appends, so that more can share the next commit.
     pub(crate) fn wait_blocking(&mut self) -> bool {
         std::thread::sleep(std::mem::take(&mut self.pause));
         self.next = self.next.take().or_else(|| self.requests.blocking_recv());
         self.next.is_some()
     }
 
-    /// Adds queued appends to the next batch while their `weight` fits, but at least one. Returns how many it has then.
+    /// Moves queued appends into the next batch, and returns how many the batch now has.
+    ///
+    /// Stops at [`StoreOptions::batch`] appends, or when their total `weight` would exceed
+    /// `max_bytes`. The first append is taken regardless of its weight.
     pub fn take_queued(&mut self, max_bytes: usize, weight: fn(&CheckedAppend) -> usize) -> usize {
         let mut bytes: usize = self.appends.iter().map(weight).sum();
         while self.appends.len() < self.max_appends
@@ -210,13 +233,15 @@ impl Sequencer {
         self.appends.len()
     }
 
-    /// The idempotency keys of the next batch.
+    /// Returns the idempotency keys of the appends in the next batch.
     pub fn keys(&self) -> Vec<&Idempotency> {
         self.appends.iter().filter_map(|checked| checked.idempotency.as_ref()).collect()
     }
 
-    /// Decides which appends are accepted: each must follow the last entry, and its request must not have had a response
-    /// before. `known_outcomes` has all that the log has stored for [`Self::keys`].
+    /// Accepts or rejects each collected append, and returns the batch to store.
+    ///
+    /// An append is accepted if it extends the entry before it and its idempotency key is unused.
+    /// `known_outcomes` must contain everything that the log has stored for [`Self::keys`].
     pub fn decide(&mut self, mut known_outcomes: OutcomesByKey) -> Batch {
         let mut batch = Batch {
             before: self.tip.head,
@@ -234,8 +259,8 @@ impl Sequencer {
         batch
     }
 
-    /// Responds to the callers of a batch that is durable. Readers get the new head only now, so they never see an entry
-    /// that a crash could take back.
+    /// Publishes the new head and responds to the callers. Call this only once `batch` is durable,
+    /// so that readers never see an entry that a crash could lose.
     pub fn confirm(&mut self, batch: Batch) {
         if !batch.is_empty() {
             self.report.commits.fetch_add(1, Ordering::Relaxed);
@@ -248,12 +273,13 @@ impl Sequencer {
             self.heads.send_replace(self.tip.head);
         }
         for (caller, result) in self.callers.drain(..).zip(batch.results) {
-            // If the caller no longer waits, only the response is lost.
+            // If the caller has gone away, only the response is lost.
             let _ = caller.send(result);
         }
     }
 
-    /// Tells the callers of a batch to try again later. Only allowed if certainly nothing of it was stored.
+    /// Fails the current batch with [`AppendError::Unavailable`], so that its callers can retry.
+    /// Call this only if it is certain that none of the batch was stored.
     pub fn refuse(&mut self, reason: &str) {
         self.appends.clear();
         for caller in self.callers.drain(..) {
@@ -261,7 +287,7 @@ impl Sequencer {
         }
     }
 
-    /// Stops the log for good. All callers that wait get [`AppendError::Stopped`] with this reason.
+    /// Stops the log permanently. All waiting callers get [`AppendError::Stopped`] with `reason`.
     pub fn stop(self, reason: String) {
         tracing::error!(reason, "the log has stopped; reopen and verify it");
         let _ = self.report.stopped.set(reason);
@@ -274,6 +300,8 @@ impl Batch {
         self.rows.is_empty() && self.outcomes.is_empty()
     }
 
+    /// Adds an append if it is acceptable. Its outcome goes into `known_outcomes`, so that a retry
+    /// within the same batch is detected too.
     fn add(&mut self, checked: CheckedAppend, known_outcomes: &mut OutcomesByKey) -> AppendResult {
         if let Some(request) = &checked.idempotency {
             request.check(known_outcomes.get(&request.name()).cloned())?;

@@ -1,5 +1,8 @@
-//! Code for both SQL databases: it converts numbers and hashes from and to columns, and checks the rows that were read.
-//! Where a column and the entry contradict each other, the log is corrupt.
+//! Code shared by the SQLite and PostgreSQL backends: column conversions, verification of each page
+//! that is read, and the startup check of the log's tail.
+//!
+//! A column that contradicts its entry means that the log is corrupt. The *head row* is the single
+//! row that records the last entry's position and hash (its *leaf*) and the Merkle root.
 
 use strongroom_eventlog::{Digest, HashChain, Head, Position, TreeHead};
 
@@ -8,8 +11,8 @@ use crate::log::RawRow;
 use crate::read::{Continuity, PAGE_LIMIT, ReadError, Record};
 use crate::tree::corrupt;
 
-/// The number of entries that are verified when a log is opened. Verifying all would delay the start
-/// of a server with a long log.
+/// How many trailing entries are verified when a log is opened. Verifying all of them would slow
+/// down the startup of a server with a long log.
 const TAIL_ENTRIES: u64 = 1000;
 
 /// The columns `position`, `leaf` and `root` of the table `head`.
@@ -18,34 +21,36 @@ pub(crate) type HeadRow = (i64, Vec<u8>, Vec<u8>);
 /// The columns `request_sha256`, `outcome` and `position` of the table `outcomes`.
 pub(crate) type OutcomeRow = (Vec<u8>, Vec<u8>, Option<i64>);
 
+/// Converts a number to a SQL integer, saturating at `i64::MAX`.
 pub(crate) fn integer(value: u64) -> i64 {
     // Positions are at most 2^53-1. A larger value would find no row.
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// The number of rows in a page, at most [`PAGE_LIMIT`].
+/// Returns the SQL `LIMIT` for a page: `limit`, capped at [`PAGE_LIMIT`].
 pub(crate) fn page_rows(limit: usize) -> i64 {
     i64::try_from(limit.min(PAGE_LIMIT)).unwrap_or(i64::MAX)
 }
 
+/// Converts a column to a position. An out-of-range value means that the log is corrupt.
 pub(crate) fn position(value: i64) -> Result<Position, ReadError> {
     Position::try_from(value)
         .map_err(|error| ReadError::corrupt(Position::START, format!("{value} is {error}")))
 }
 
-/// Reads a hash. `position` is only for the error.
+/// Converts a column to a hash. `position` is used only in the error.
 pub(crate) fn hash(bytes: &[u8], position: Position) -> Result<Digest, ReadError> {
     let bytes =
         bytes.try_into().map_err(|_| ReadError::corrupt(position, "a hash must have 32 bytes"))?;
     Ok(Digest(bytes))
 }
 
-/// The end of a range with `width` numbers.
+/// Returns the exclusive end of the range of `width` numbers that starts at `first`.
 pub(crate) fn range_end(first: u64, width: usize) -> i64 {
     integer(first.saturating_add(u64::try_from(width).unwrap_or(u64::MAX)))
 }
 
-/// The last entry and the tree that a log claims to have.
+/// Parses the head row into the chain head and the Merkle tree head, without verifying them.
 pub(crate) fn heads(row: Option<HeadRow>) -> Result<(Head, TreeHead), ReadError> {
     let missing = || ReadError::corrupt(Position::START, "the head row is missing");
     let (stored_position, leaf, root) = row.ok_or_else(missing)?;
@@ -60,14 +65,17 @@ pub(crate) fn stored_outcome(row: OutcomeRow) -> Result<StoredOutcome, ReadError
     Ok(StoredOutcome { request_sha256: hash(&request, Position::START)?, outcome, position })
 }
 
-/// Checks that the tree's tables end where the tree of `size` entries does, because a missing or additional row would stop
-/// a later append. `last_subtrees` has the greatest number of each level.
+/// Checks that the Merkle tables end exactly where a tree of `size` entries does, because a missing
+/// or extra row would make a later append fail.
+///
+/// `last_tile` is the highest leaf tile number, and `last_subtrees` the highest subtree number at
+/// each level.
 pub(crate) fn check_last_rows(
     size: u64,
     last_tile: Option<i64>,
     mut last_subtrees: Vec<(i16, i64)>,
 ) -> Result<(), ReadError> {
-    // A full subtree of a level has 256^level leaves.
+    // A complete subtree at `level` covers 256^level leaves.
     let last_of = |level: i16| (size >> (8 * level)).checked_sub(1).map(integer);
     let expected: Vec<_> = (1..=7).filter_map(|level| Some((level, last_of(level)?))).collect();
     last_subtrees.sort_unstable();
@@ -81,16 +89,18 @@ pub(crate) fn check_last_rows(
     Err(corrupt(size, &reason))
 }
 
-/// Rows of the table `entries`, in the order of their positions.
+/// Unverified rows of the `entries` table, in order of position.
 pub(crate) struct RawPage {
     pub(crate) rows: Vec<RawRow>,
-    /// The limit in bytes has ended the page.
+    /// Whether the page ended because it reached the byte limit.
     pub(crate) is_cut: bool,
 }
 
 impl RawPage {
-    /// Checks a page that was read with `from` and `limit`. All entries up to `durable` must be there, so it fails if
-    /// the page ends earlier without being full.
+    /// Verifies a page that was read with `from` and `limit`, and parses it into records.
+    ///
+    /// Every entry up to `durable` must exist, so a page that ends earlier without being full is
+    /// corrupt.
     pub(crate) fn check(
         self,
         from: Position,
@@ -105,7 +115,7 @@ impl RawPage {
             page.push(record);
         }
         if !self.is_cut && page.len() < limit.min(PAGE_LIMIT) && continuity.next() <= durable {
-            let reason = format!("it is missing, but the head is at {durable}");
+            let reason = format!("the entry is missing, but the head is at {durable}");
             return Err(ReadError::corrupt(continuity.next(), reason));
         }
         Ok(page)
@@ -113,9 +123,12 @@ impl RawPage {
 }
 
 /// Verifies the last entries and the head row of a log that is being opened.
+///
+/// The backend reads from [`Self::next_page`] into [`Self::add`] until no page is left, and then
+/// calls [`Self::finish`].
 pub(crate) struct Tail {
     head_row: Head,
-    /// `None` until the first page was read.
+    /// `None` until the first record has been added.
     chain: Option<HashChain>,
 }
 
@@ -124,7 +137,7 @@ impl Tail {
         Self { head_row, chain: None }
     }
 
-    /// The position from which the next page must be read. `None` if all were read.
+    /// Returns the position at which the next page starts, or `None` once the head is reached.
     pub(crate) fn next_page(&self) -> Option<Position> {
         let end = self.head_row.position;
         let last = match &self.chain {
@@ -134,6 +147,7 @@ impl Tail {
         last.next().filter(|next| *next <= end)
     }
 
+    /// Extends the verified chain by `page`. The very first record's `prev` hash is taken on trust.
     pub(crate) fn add(&mut self, page: &[Record]) -> Result<(), ReadError> {
         for record in page {
             let position = record.entry.position.previous().unwrap_or(Position::START);
@@ -144,8 +158,8 @@ impl Tail {
         Ok(())
     }
 
-    /// Checks that the head row names the last verified entry, and that no entry follows it. `last_stored` is the
-    /// greatest position in the table.
+    /// Checks that the head row matches the last verified entry, and that no entry follows it.
+    /// `last_stored` is the highest position in the `entries` table.
     pub(crate) fn finish(self, last_stored: Option<i64>) -> Result<HashChain, ReadError> {
         let row = self.head_row;
         let chain = self.chain.unwrap_or_else(HashChain::start);
@@ -159,7 +173,7 @@ impl Tail {
         }
         let last_stored = position(last_stored.unwrap_or(0))?;
         if last_stored > row.position {
-            let reason = format!("it is after the head, which is at position {}", row.position);
+            let reason = format!("the entry is after the head at position {}", row.position);
             return Err(ReadError::corrupt(last_stored, reason));
         }
         Ok(chain)

@@ -1,6 +1,8 @@
-//! Decides whether an append is accepted: only if it follows the log's last entry. So if somebody
-//! else appended after the caller had read the log, the caller must decide again. All backends
-//! share this code, which uses no storage.
+//! Validates appends and enforces optimistic concurrency control, for all backends and without I/O.
+//!
+//! [`CheckedAppend`] does the stateless checks on the caller's thread. The log's single writer then
+//! applies it to the [`Tip`], the in-memory end of the log, which accepts it only if it extends the
+//! last entry. If another append came first, the caller must reread the log and decide again.
 
 use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{
@@ -10,48 +12,60 @@ use strongroom_eventlog::{
 use crate::append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
 use crate::tree::{CompletedHashes, Tree};
 
-/// An estimate for the other columns of an entry's row.
+/// The estimated size of the other columns in an entry's row.
 const ROW_OVERHEAD_BYTES: usize = 64;
-/// An estimate for the idempotency key, its caller, and the hash of the request.
+/// The estimated size of an idempotency key, its caller and the request hash.
 const RESPONSE_OVERHEAD_BYTES: usize = 256;
 
-/// An append whose entries follow one another and match their payloads. The caller's thread checks
-/// this, so that the single thread that appends to the log has less to do.
+/// An append whose entries form a valid hash chain and match their payloads.
+///
+/// These checks run on the caller's thread, to take load off the log's single writer.
 #[derive(Debug)]
 pub struct CheckedAppend {
+    /// The entries to append, in order. Empty if the append only stores a response.
     pub rows: Vec<Row>,
+    /// The request's idempotency key, and the response to store under it.
     pub idempotency: Option<Idempotency>,
-    /// The entry before the first of these, as the first one names it. It must still be the log's
-    /// last entry.
+    /// The head that the first entry builds on. It must still be the log's head when the append is
+    /// applied.
     previous: Head,
 }
 
-/// An entry with its payload, its time, and the log's head after it.
+/// A validated entry with its payload, ready to be stored.
 #[derive(Debug)]
 pub struct Row {
+    /// This entry's position and leaf hash, which become the log's head once it is stored.
     pub head: Head,
+    /// The entry's timestamp.
     pub time: Timestamp,
+    /// The encoded entry.
     pub entry: Vec<u8>,
+    /// The payload that the entry commits to.
     pub payload: Vec<u8>,
 }
 
-/// The end of the log, which the next append must follow.
+/// The in-memory state of the end of the log, which the next append must extend.
 #[derive(Clone)]
 pub struct Tip {
-    /// The last entry.
+    /// The position and leaf hash of the last entry.
     pub head: Head,
-    /// The last entry's time. No later entry may be dated earlier.
+    /// The last entry's timestamp. No later entry may have an earlier one.
     time: Timestamp,
     tree: Tree,
 }
 
 impl CheckedAppend {
-    /// Checks what doesn't depend on the log's contents.
+    /// Runs all checks that don't depend on the log's contents.
+    ///
+    /// # Errors
+    ///
+    /// [`AppendError::Invalid`] if the append is empty or exceeds a limit, if a payload contains a
+    /// newline, or if the entries don't form a valid chain.
     pub fn new(append: Append) -> Result<Self, AppendError> {
         let Append { entries, idempotency } = append;
         if entries.len() > ENTRIES_LIMIT {
             let count = entries.len();
-            let reason = format!("it has {count} entries, at most {ENTRIES_LIMIT} fit");
+            let reason = format!("it has {count} entries, but the limit is {ENTRIES_LIMIT}");
             return Err(AppendError::invalid(reason));
         }
         if entries.is_empty() && idempotency.is_none() {
@@ -59,7 +73,7 @@ impl CheckedAppend {
         }
         if let Some(key) = &idempotency {
             key.validate()?;
-            // The stored response has room for the position of one entry.
+            // A stored response references at most one entry.
             if entries.len() > 1 {
                 return Err(AppendError::invalid("a request with a key has more than one entry"));
             }
@@ -77,12 +91,13 @@ impl CheckedAppend {
         Ok(Self { rows, idempotency, previous })
     }
 
-    /// The position of the append's last entry. `None` if it only stores a response.
+    /// Returns the position of the append's last entry, or `None` if it only stores a response.
     pub fn position(&self) -> Option<Position> {
         self.rows.last().map(|row| row.head.position)
     }
 
-    /// About how many bytes this append adds to the log. Backends limit their transactions by it.
+    /// Estimates how many bytes this append adds to the log. Backends use it to bound their
+    /// transactions.
     pub fn weight(&self) -> usize {
         let entry_bytes =
             self.rows.iter().map(|row| row.entry.len() + row.payload.len() + ROW_OVERHEAD_BYTES);
@@ -94,7 +109,7 @@ impl CheckedAppend {
     }
 }
 
-/// The log's head before `entry`, as `entry` names it.
+/// Returns the head that `entry` claims to extend.
 fn head_before(entry: &[u8]) -> Result<Head, AppendError> {
     let entry = EntryRef::parse(entry)
         .map_err(|error| AppendError::invalid(format!("not an entry: {error}")))?;
@@ -105,7 +120,7 @@ fn head_before(entry: &[u8]) -> Result<Head, AppendError> {
 fn check_payload(payload: &[u8]) -> Result<(), AppendError> {
     let bytes = payload.len();
     if bytes > PAYLOAD_LIMIT {
-        let reason = format!("a payload has {bytes} bytes, at most {PAYLOAD_LIMIT} fit");
+        let reason = format!("a payload has {bytes} bytes, but the limit is {PAYLOAD_LIMIT}");
         return Err(AppendError::invalid(reason));
     }
     if payload.contains(&b'\n') {
@@ -115,27 +130,35 @@ fn check_payload(payload: &[u8]) -> Result<(), AppendError> {
 }
 
 impl Tip {
-    /// The end of a log whose last entry is `head`, with the time `time`. `tree` contains all
-    /// entries up to it ([`Tree::new`] for an empty log, otherwise [`Tree::reopen`]).
+    /// Creates the tip of a log whose last entry is `head`, with timestamp `time`.
+    ///
+    /// `tree` must cover all entries up to `head`: use [`Tree::new`] for an empty log, and
+    /// [`Tree::reopen`] otherwise.
     pub const fn new(head: Head, time: Timestamp, tree: Tree) -> Self {
         Self { head, time, tree }
     }
 
-    /// The tree up to the last entry. Store it in the same transaction as the entries.
+    /// Returns the Merkle tree's current size and root. Store them in the same transaction as the
+    /// entries.
     pub fn tree_head(&self) -> TreeHead {
         self.tree.head()
     }
 
-    /// Takes the hashes of the tree that were completed since the last call. Store them in the same
+    /// Takes the tiles and subtrees completed since the last call. Store them in the same
     /// transaction as the entries.
     pub fn completed_hashes(&mut self) -> CompletedHashes {
         self.tree.take_completed_hashes()
     }
 
-    /// Adds the append's entries if they follow the last one. Otherwise nothing changes.
+    /// Advances the tip past the append's entries. On error, the tip is unchanged.
+    ///
+    /// # Errors
+    ///
+    /// [`AppendError::Conflict`] if the entries don't extend the current head, and
+    /// [`AppendError::Invalid`] if the first is dated before the log's last entry.
     pub fn extend(&mut self, checked: &CheckedAppend) -> Result<Appended, AppendError> {
         let Some(first) = checked.rows.first() else {
-            // It only stores the response to a refused request, which follows no entry.
+            // The append only stores the response to a refused request, so it can't conflict.
             return Ok(Appended { head: self.head });
         };
         if checked.previous != self.head {

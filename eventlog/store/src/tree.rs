@@ -1,7 +1,9 @@
-//! The Merkle tree over the log's entries, as a backend stores it: the leaves in tiles of 256, and
-//! the hash of each full subtree over 256 leaves, over 256², and so on. These never change, so a
-//! backend only adds some, in the same transaction as the entries that complete them. The leaves
-//! after the last full tile are computed from their entries.
+//! The storage layout of the Merkle tree over the log's entries, shared by all backends.
+//!
+//! A *tile* is a run of up to 256 hashes at one level of the tree. A backend stores each complete
+//! tile of leaves, and the root of each complete subtree of 256 leaves, 256² leaves, and so on.
+//! These never change, so the backend only inserts them, in the same transaction as the entries
+//! that complete them. Leaves after the last complete tile are hashed from their entries on demand.
 
 use strongroom_eventlog::tree::{TILE_WIDTH, root_tiles};
 use strongroom_eventlog::{Digest, Frontier, Position, ProofError, Tile, Tiles, TreeHead};
@@ -10,50 +12,56 @@ use crate::read::ReadError;
 
 const HASH_BYTES: usize = 32;
 
-/// The leaves of 256 entries, to be stored.
+/// A complete tile of 256 leaf hashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LeafTile {
-    /// It starts with the entry at position `index * 256 + 1`.
+    /// The tile's number. Its first leaf is the entry at position `index * 256 + 1`.
     pub(crate) index: u64,
     pub(crate) hashes: Vec<Digest>,
 }
 
-/// The hash of a full subtree over `256^level` leaves, to be stored.
+/// The root of a complete subtree over `256^level` leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subtree {
-    /// At least 1.
+    /// The subtree's level, at least 1.
     pub level: u8,
-    /// Its first leaf is `index * 256^level`.
+    /// The subtree's number within its level. Its first leaf is `index * 256^level`.
     pub index: u64,
+    /// The subtree's root hash.
     pub hash: Digest,
 }
 
-/// Completed hashes that are not stored yet.
+/// Tiles and subtrees that are complete, but that the backend has not stored yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CompletedHashes {
     pub(crate) leaf_tiles: Vec<LeafTile>,
-    /// Full subtrees above the leaf tiles.
+    /// The newly completed subtrees, at all levels.
     pub subtrees: Vec<Subtree>,
 }
 
-/// The tree's end, to which leaves are added.
+/// The in-memory right edge of the Merkle tree: enough to append leaves and compute the root.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
-    /// The hashes at the tree's right edge, from which its root follows.
+    /// The hashes along the tree's right edge, which determine its root.
     frontier: Frontier,
-    /// The leaves of the last tile, which isn't full.
+    /// The leaves of the last, incomplete tile.
     pending: Vec<Digest>,
-    /// The backend hasn't stored them yet.
+    /// Hashes that the backend has yet to take and store.
     completed_hashes: CompletedHashes,
 }
 
 impl Tree {
+    /// Creates an empty tree.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The tree of an existing log. `tiles` are those of [`Tree::needed`], and `head` was stored
-    /// with the last entry. Fails if they don't match.
+    /// Restores the tree of an existing log from the tiles that [`Tree::needed`] lists.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Corrupt`] if `tiles` don't hash to `head`, the tree head that was stored with
+    /// the last entry.
     pub fn reopen(head: TreeHead, tiles: &Tiles) -> Result<Self, ReadError> {
         let frontier = Frontier::from_tiles(head.size, tiles)
             .map_err(|error| corrupt(head.size, &error.to_string()))?;
@@ -72,11 +80,13 @@ impl Tree {
         Ok(Self { frontier, pending, completed_hashes: CompletedHashes::default() })
     }
 
-    /// The tiles that [`Tree::reopen`] needs.
+    /// Returns the tiles that [`Tree::reopen`] needs for a tree of `size` leaves.
     pub fn needed(size: u64) -> Vec<Tile> {
         root_tiles(size)
     }
 
+    /// Appends a leaf, and queues any tile or subtree that it completes for
+    /// [`Self::take_completed_hashes`].
     pub fn push(&mut self, leaf: Digest) {
         let subtrees = &mut self.completed_hashes.subtrees;
         let index = self.frontier.size() / u64::from(TILE_WIDTH);
@@ -89,7 +99,8 @@ impl Tree {
         }
     }
 
-    /// Returns the hashes that were completed since the last call. Store them with the entries.
+    /// Takes the hashes completed since the last call. Store them in the same transaction as the
+    /// entries.
     pub fn take_completed_hashes(&mut self) -> CompletedHashes {
         std::mem::take(&mut self.completed_hashes)
     }
@@ -100,26 +111,46 @@ impl Tree {
 }
 
 impl LeafTile {
-    /// 256 hashes of 32 bytes.
+    /// Returns the stored encoding: 256 concatenated hashes of 32 bytes.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         self.hashes.iter().flat_map(|hash| *hash.as_bytes()).collect()
     }
 }
 
-/// Where the hashes of a tile are stored.
+/// Where a backend must read the hashes of a requested tile from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TileSource {
-    /// The first `width` hashes of a stored leaf tile.
-    LeafTile { index: u64, width: usize },
-    /// The tile isn't full yet, so its leaves are hashes of the `width` entries from `first` on.
-    Entries { first: Position, width: usize },
-    /// The `width` stored subtrees from `first` on.
-    Subtrees { level: u8, first: u64, width: usize },
+    /// A prefix of a stored leaf tile.
+    LeafTile {
+    /// The tile's number.
+    index: u64,
+    /// How many of its hashes to return.
+    width: usize,
+    },
+    /// The incomplete last leaf tile, whose leaves must be hashed from their entries.
+    Entries {
+    /// The position of the first entry.
+    first: Position,
+    /// The number of entries.
+    width: usize,
+    },
+    /// Consecutive stored subtree roots.
+    Subtrees {
+    /// The level of the subtrees, at least 1.
+    level: u8,
+    /// The index of the first subtree.
+    first: u64,
+    /// The number of subtrees.
+    width: usize,
+    },
 }
 
 impl TileSource {
-    /// Finds out where `tile` is stored in a log with `durable` entries. Refuses a tile that
-    /// reaches beyond them.
+    /// Locates `tile` in a log whose last durable entry is at `durable`.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Unavailable`] if the tile is empty or extends past that entry.
     pub fn for_tile(tile: Tile, durable: Position) -> Result<Self, ReadError> {
         let size = durable.get();
         let beyond = || ReadError::Unavailable {
@@ -142,7 +173,7 @@ impl TileSource {
     }
 }
 
-/// The first `width` hashes of a stored leaf tile.
+/// Decodes the first `width` hashes of a stored leaf tile.
 pub(crate) fn leaf_hashes(
     index: u64,
     bytes: &[u8],
@@ -156,6 +187,11 @@ pub(crate) fn leaf_hashes(
     Ok(hashes.iter().take(width).map(|hash| Digest(*hash)).collect())
 }
 
+/// Returns `hashes` if there are exactly as many as `tile` is wide.
+///
+/// # Errors
+///
+/// [`ReadError::Corrupt`] otherwise, as when rows are missing.
 pub fn check_width(tile: Tile, hashes: Vec<Digest>) -> Result<Vec<Digest>, ReadError> {
     if hashes.len() == usize::from(tile.width) {
         return Ok(hashes);
@@ -166,13 +202,13 @@ pub fn check_width(tile: Tile, hashes: Vec<Digest>) -> Result<Vec<Digest>, ReadE
     Err(corrupt(end, &reason))
 }
 
-/// The error for a log of `size` entries whose tree is wrong.
+/// Creates the error for a corrupt Merkle tree in a log of `size` entries.
 pub(crate) fn corrupt(size: u64, reason: &str) -> ReadError {
     let position = Position::new(size).unwrap_or(Position::START);
     ReadError::corrupt(position, format!("its tree: {reason}"))
 }
 
-/// The error for a proof that can't be made. The stored hashes suffice unless the tree is corrupt.
+/// Reports a failed proof as corruption, because an intact tree always yields a valid one.
 pub(crate) fn no_proof(size: u64, error: ProofError) -> ReadError {
     corrupt(size, &error.to_string())
 }

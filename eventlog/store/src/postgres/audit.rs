@@ -1,4 +1,4 @@
-//! A PostgreSQL log that is opened only for reading, possibly while a server writes to it.
+//! Read-only access to a PostgreSQL log for audit tools, possibly while a server writes to it.
 
 use sqlx::postgres::PgConnection;
 use strongroom_eventlog::{Head, Position};
@@ -10,14 +10,18 @@ use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
 
-/// Opening the log checks nothing. With one host, the database can also be a replica, which may lag behind its primary.
+/// A [`RawLog`] on PostgreSQL. Opening it verifies no entries.
+///
+/// If the URL has a single host, that host may be a replica, which can lag behind its primary.
 pub struct PostgresAudit {
     db: PgConnection,
 }
 
 impl PostgresAudit {
-    /// Opens the log at `postgres://user@host:port/database`. The login must be a member of
-    /// `strongroom_reader`. Of the options only the password file is used.
+    /// Opens the log at `postgres://user@host:port/database`.
+    ///
+    /// The login role must be a member of `strongroom_reader`. Only [`StoreOptions::password_file`]
+    /// is used from `options`.
     pub async fn open_read_only(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         Ok(Self { db: Target::find(url, options).await?.reader().await? })
     }

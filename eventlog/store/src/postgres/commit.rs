@@ -1,9 +1,10 @@
-//! Notices a commit that hasn't reached a replica.
+//! Detects a commit that PostgreSQL acknowledged before it reached a synchronous replica.
 //!
-//! If somebody cancels a statement that waits for a synchronous replica, PostgreSQL reports success, although a failover
-//! would lose the commit. It only adds a warning (`SyncRepWaitForLSN` in its `syncrep.c`). sqlx gives warnings to
-//! `tracing` and to nobody else, so a commit runs with a subscriber of its own. Warnings can be in any language, so each
-//! one counts.
+//! If a statement is canceled while it waits for a synchronous replica, PostgreSQL reports success,
+//! although a failover would lose the commit. The only sign is a warning (see `SyncRepWaitForLSN`
+//! in its `syncrep.c`). sqlx exposes warnings only through `tracing`, so the log's writer and the
+//! key-value store run each commit under a dedicated subscriber. Warnings may be localized, so any
+//! warning fails the commit.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -16,20 +17,21 @@ use tracing::{Dispatch, Event, Level, Metadata, Subscriber, span};
 
 use crate::log::BoxFuture;
 
-/// The target of the events in which sqlx reports the database's warnings.
+/// The `tracing` target under which sqlx reports the database's notices and warnings.
 const NOTICES: &str = "sqlx::postgres::notice";
 
-/// The second one is never used. While a program has only one subscriber, `tracing` turns an event off for good if it
-/// first happens in a task without that subscriber.
+/// The second subscriber is never used, but must exist: while a process has only one, `tracing`
+/// permanently disables a callsite that is first hit in a task without that subscriber.
 static SUBSCRIBERS: LazyLock<[Dispatch; 2]> =
     LazyLock::new(|| [Dispatch::new(WarningSubscriber), Dispatch::new(WarningSubscriber)]);
 
 tokio::task_local! {
-    /// The last warning that the task's commit got.
+    /// The last warning received during this task's commit.
     static WARNING: Cell<Option<String>>;
 }
 
-/// Runs statements that commit, and fails if the database warns. Nobody knows then whether the commit will last.
+/// Runs `commit`, and fails if the database emits a warning, in which case the commit may or may
+/// not survive a failover.
 ///
 /// The session must have `client_min_messages = warning`.
 pub(crate) async fn replicated<T>(
@@ -45,7 +47,7 @@ pub(crate) async fn replicated<T>(
     WARNING.scope(Cell::new(None), watched).await
 }
 
-/// Puts the database's warnings into [`WARNING`], and ignores everything else.
+/// Records the database's warnings in [`WARNING`], and ignores all other events.
 struct WarningSubscriber;
 
 impl Subscriber for WarningSubscriber {
@@ -60,7 +62,8 @@ impl Subscriber for WarningSubscriber {
     fn event(&self, event: &Event<'_>) {
         let mut text = String::new();
         event.record(&mut |_: &Field, message: &dyn Debug| text = format!("{message:?}"));
-        // This fails only while a commit is dropped, and then nobody is told that it was made.
+        // This fails only while the commit's future is being dropped, when no caller will see it
+        // succeed.
         let _ = WARNING.try_with(|warning| warning.set(Some(text)));
     }
 

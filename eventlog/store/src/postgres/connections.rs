@@ -1,5 +1,7 @@
-//! Connections for everything but appends. They have their own thread and runtime, so they don't
-//! depend on the caller's.
+//! The PostgreSQL connection pool for everything except appends: log reads and the key-value store.
+//!
+//! The pool runs on a dedicated thread and Tokio runtime, so its connections don't depend on the
+//! caller's runtime.
 
 use std::time::Duration;
 
@@ -14,16 +16,18 @@ use crate::open::{OpenError, StoreOptions};
 /// How long to wait for a free connection.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A connection pool, and the runtime that drives its connections.
 pub(crate) struct Connections {
     pool: PgPool,
     runtime: Handle,
-    /// Dropping it ends the thread.
+    /// Dropping this stops the runtime's thread.
     _end: oneshot::Sender<()>,
 }
 
 impl Connections {
-    /// Starts the thread, and opens one connection so that errors are reported here. `session` is
-    /// the SQL with which each connection begins.
+    /// Starts the thread and opens a first connection, so that connection errors surface here.
+    ///
+    /// `session` is the SQL that initializes each new connection.
     pub(crate) async fn open(
         target: &Target,
         options: &StoreOptions,
@@ -49,8 +53,8 @@ impl Connections {
         Ok(Self { pool, runtime: handle, _end: end })
     }
 
-    /// Works with a free connection, or waits for one. The work is finished even if the caller stops
-    /// waiting.
+    /// Runs `work` on a pooled connection, waiting for a free one if necessary. The work runs to
+    /// completion even if the caller drops the future.
     pub(crate) async fn run<T: Send + 'static, E: From<sqlx::Error> + Send + 'static>(
         &self,
         work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, E>> + Send + 'static,

@@ -1,5 +1,8 @@
-//! [`KeyValues`] beside a log on PostgreSQL, in the schema `strongroom_state`. All servers of the log
-//! share them. Auditors can't read them.
+//! The PostgreSQL implementation of [`KeyValues`], for server state outside the log, such as
+//! sessions.
+//!
+//! The table is in the `strongroom_state` schema of the log's database. All servers of the log
+//! share it, and auditors have no access to it.
 
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
@@ -11,8 +14,8 @@ use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValu
 use crate::log::BoxFuture;
 use crate::open::{OpenError, StoreOptions};
 
-/// The time limits are short, because others wait for the locks of a server that stopped while it wrote. `commit.rs`
-/// needs the warnings.
+/// Initializes each connection. The timeouts are short because a server that stalls mid-write holds
+/// row locks that block the others. `commit.rs` depends on receiving warnings.
 const SESSION: &str = "SET ROLE strongroom_sequencer; SET search_path = strongroom_state;
   SET default_transaction_isolation = 'read committed'; SET idle_session_timeout = 0;
   SET idle_in_transaction_session_timeout = '5s'; SET lock_timeout = '10s';
@@ -70,6 +73,8 @@ impl KeyValues for PostgresKeyValues {
     }
 }
 
+/// Applies `changes` in one transaction. Returns `false` and rolls back if any value has changed
+/// since it was read.
 async fn write(db: &mut PgConnection, changes: &[Change]) -> Result<bool, sqlx::Error> {
     let mut transaction = db.begin().await?;
     for Change { key, expected_version, version, value, statement } in changes {

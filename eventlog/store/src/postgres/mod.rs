@@ -1,6 +1,8 @@
-//! The log on PostgreSQL, 15 and newer. Only one session writes, and the database refuses all
-//! others: see `schema.sql` and docs/decisions/0011-postgresql.md. It belongs to the *sequencer*, a
-//! thread that takes appends from a queue. Readers use other connections.
+//! The event log backend for PostgreSQL 15 and later.
+//!
+//! All appends go through the *sequencer*, a thread that takes them from a queue and commits them
+//! in batches over a single session. The database rejects writes from any other session: see
+//! `schema.sql` and `docs/decisions/0011-postgresql.md`. Reads use a separate connection pool.
 
 mod audit;
 mod commit;
@@ -29,18 +31,20 @@ pub(crate) use key_values::PostgresKeyValues;
 use session::{READER, Target};
 use writer::WritingSession;
 
-/// A log in a PostgreSQL database, open for writing. Clones share the same log. Dropping the last
-/// one waits for queued appends, and then another process can open the log.
+/// An event log in a PostgreSQL database, open for writing.
 ///
-/// After any error of its session the log has stopped for good ([`AppendError::Stopped`]), because
-/// a commit without a response may have been made. Opening it again finds out.
+/// Clones share the same log. Dropping the last clone waits for queued appends to finish, after
+/// which another process can open the log.
+///
+/// Any error on the writing session stops the log permanently ([`AppendError::Stopped`]), because
+/// an unacknowledged commit may still have succeeded. Reopening the log determines whether it did.
 #[derive(Clone)]
 pub struct PostgresLog {
     queue: AppendQueue,
     reading: Reading,
 }
 
-/// Subscriptions keep only this part, so they don't keep the log locked.
+/// The read half of the log. Subscriptions hold only this, so they don't keep the write lock.
 #[derive(Clone)]
 struct Reading {
     readers: Arc<Connections>,
@@ -48,9 +52,12 @@ struct Reading {
 }
 
 impl PostgresLog {
-    /// Opens the log at `postgres://user@host:port/database`, and creates its tables if needed.
-    /// Verifies its last entries, its tree and its head. Fails immediately with
-    /// [`OpenError::Locked`] if another session has the log.
+    /// Opens the log at `postgres://user@host:port/database`, creating its tables if necessary, and
+    /// verifies its last entries, its Merkle tree and its head.
+    ///
+    /// # Errors
+    ///
+    /// Fails immediately with [`OpenError::Locked`] if another session holds the write lock.
     pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let target = Target::find(url, options).await?;
         let (opened, response) = oneshot::channel();
@@ -67,19 +74,20 @@ impl PostgresLog {
         Ok(Self { queue, reading: Reading { readers, heads } })
     }
 
-    /// Checks the URL and the password file, without connecting.
+    /// Validates the URL and the password file without connecting.
     pub fn check_location(url: &str, options: &StoreOptions) -> Result<(), OpenError> {
         Target::for_each_host(url, options).map(drop)
     }
 
-    /// The number of commits since the log was opened. Several appends can share one.
+    /// Returns the number of commits since the log was opened. Several appends can share one.
     pub fn commits(&self) -> u64 {
         self.queue.commits()
     }
 }
 
-/// Opens the session that writes, reports the result to `opened`, and stores appends until the log is closed. It has its
-/// own runtime, so that nothing delays it.
+/// The body of the sequencer's thread. Opens the writing session, reports the result to `opened`,
+/// and stores appends until the log is closed. It has its own runtime, so that other tasks can't
+/// delay it.
 fn write_log(
     target: &Target,
     options: &StoreOptions,
@@ -92,7 +100,7 @@ fn write_log(
     match runtime.block_on(WritingSession::open(target)) {
         Ok((session, tip)) => {
             let (sequencer, queue) = Sequencer::new(tip, options);
-            // If the caller no longer waits, this closes the queue, and the session ends immediately.
+            // If the caller is gone, this drops the queue, and the session ends immediately.
             let _ = opened.send(Ok((queue, sequencer.heads())));
             runtime.block_on(session.run(sequencer));
         }
@@ -130,14 +138,15 @@ impl ReadLog for Reading {
         from: Position,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
-        // Taken before reading, because entries that are durable now must be found.
+        // Sample the head before the query, so that every entry up to it must be found.
         let durable = self.head().position;
         let reading: BoxFuture<'_, Result<Vec<Record>, ReadError>> = Box::pin(
             self.readers.run(move |db| Box::pin(query::read_from(db, from, limit, durable))),
         );
         Box::pin(async move {
             let mut page = reading.await?;
-            // The database also shows a commit whose wait for the replica was canceled.
+            // Hide entries past our head: the database also shows a commit whose wait for the
+            // replica was canceled.
             let head = self.head().position;
             page.retain(|record| record.entry.position <= head);
             Ok(page)
@@ -157,11 +166,12 @@ impl ReadLog for Reading {
         );
         Box::pin(async move {
             let outcome = reading.await?;
-            // Otherwise a repeated request would be confirmed although its commit has reached no replica.
+            // Wait until the entry is durable. Otherwise a retry could be acknowledged although its
+            // commit has reached no replica.
             if let Some(position) = outcome.as_ref().and_then(|outcome| outcome.position) {
                 let mut heads = self.heads.clone();
                 if heads.wait_for(|head| head.position >= position).await.is_err() {
-                    let reason = "it has stopped before this request was durable".to_owned();
+                    let reason = "the log stopped before this request was durable".to_owned();
                     return Err(ReadError::Unavailable { reason });
                 }
             }

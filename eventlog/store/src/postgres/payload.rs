@@ -1,5 +1,7 @@
-//! Checks payloads before they are sent. PostgreSQL's type `json` stores text unchanged, but only
-//! if it is JSON.
+//! Checks PostgreSQL's own limits on an append before it is queued.
+//!
+//! Payloads are stored in a `json` column, which preserves their text exactly but accepts only
+//! valid JSON.
 
 use serde::de::IgnoredAny;
 
@@ -8,10 +10,11 @@ use crate::tip::CheckedAppend;
 
 /// Deeper nesting could exhaust the database's stack.
 const MAX_DEPTH: usize = 128;
-/// In bytes. An append is one message to the database, and these are limited to 1 GiB.
+/// An append is sent as a single protocol message, and PostgreSQL limits those to 1 GiB.
 const MAX_APPEND_BYTES: usize = 64 * 1024 * 1024;
 
-/// Refuses what the database would refuse, because a failed statement stops the sequencer.
+/// Rejects an append that the database would reject, because a failed statement stops the log for
+/// all callers.
 pub(crate) fn check(checked: &CheckedAppend) -> Result<(), AppendError> {
     for row in &checked.rows {
         let position = row.head.position;
@@ -39,7 +42,7 @@ pub(crate) fn check(checked: &CheckedAppend) -> Result<(), AppendError> {
     Ok(())
 }
 
-/// The nesting depth of arrays and objects. `json` must be valid JSON.
+/// Returns the maximum nesting depth of arrays and objects. `json` must be valid JSON.
 fn nesting_depth(json: &[u8]) -> usize {
     let mut current_depth = 0_usize;
     let mut max_depth = 0;

@@ -1,4 +1,7 @@
-//! Reads a log's tables.
+//! Read queries on a PostgreSQL log's tables, shared by readers, the writer and audits.
+//!
+//! The checks on the returned rows are shared with SQLite, in `crate::sql`. An *outcome* is the
+//! response stored under a request's idempotency key.
 
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{FromRow as _, Row};
@@ -11,8 +14,9 @@ use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 use crate::sql::{self, OutcomeRow, RawPage, Tail, integer, page_rows};
 use crate::tip::Tip;
 
-/// Selects at most `$1` rows, and none after the one that exceeds `$2` bytes. The last column is
-/// the number of bytes up to and including the row. Sizes are known without reading long values.
+/// Selects up to `$1` rows from position `$3`, stopping after the row that takes the total above
+/// `$2` bytes. The last column is the running total. `pg_column_size` gives the sizes without
+/// reading large values.
 const SELECT_PAGE: &str = "SELECT position, entry, payload::text, through FROM (SELECT *,
     sum(size) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS through
   FROM (SELECT position, entry, payload,
@@ -22,12 +26,13 @@ const SELECT_PAGE: &str = "SELECT position, entry, payload::text, through FROM (
 const SELECT_OUTCOME: &str = "SELECT request_sha256, outcome, position FROM strongroom_log.outcomes
   WHERE caller = $1 AND key = $2";
 
+/// Returns the chain head and the Merkle tree head from the `head` row, unverified.
 pub(crate) async fn heads(db: &mut PgConnection) -> Result<(Head, TreeHead), ReadError> {
     let query = sqlx::query_as("SELECT position, leaf, root FROM strongroom_log.head WHERE id = 1");
     sql::heads(query.fetch_optional(db).await?)
 }
 
-/// Returns a page of unchecked rows.
+/// Returns a page of unverified rows, starting at stored position `from`.
 pub(crate) async fn rows_from(
     db: &mut PgConnection,
     from: i64,
@@ -44,7 +49,8 @@ pub(crate) async fn rows_from(
     Ok(page)
 }
 
-/// Returns a page of the log. Fails if it ends before `durable` without being full.
+/// Returns a page of verified records. Fails as corrupt if a page that isn't full ends before
+/// `durable`, the position of the last durable entry.
 pub(crate) async fn read_from(
     db: &mut PgConnection,
     from: Position,
@@ -55,8 +61,8 @@ pub(crate) async fn read_from(
     rows_from(db, integer(from.get()), limit).await?.check(from, limit, durable)
 }
 
-/// The stored response for an idempotency key. PostgreSQL's text can't contain zero bytes, so such
-/// keys have none.
+/// Returns the outcome stored under an idempotency key. PostgreSQL's `text` can't hold NUL bytes,
+/// so a caller or key that contains one has no outcome.
 pub(crate) async fn outcome(
     db: &mut PgConnection,
     caller: &str,
@@ -69,12 +75,13 @@ pub(crate) async fn outcome(
     row.as_ref().map(outcome_from_row).transpose()
 }
 
-/// Returns `true` if commits wait for no replica.
+/// Returns `true` if no synchronous standby is configured.
 pub(crate) async fn commits_alone(db: &mut PgConnection) -> Result<bool, ReadError> {
     let sql = "SELECT current_setting('synchronous_standby_names') = ''";
     Ok(sqlx::query_scalar(sql).fetch_one(db).await?)
 }
 
+/// Implements [`crate::RawLog::outcomes`].
 pub(crate) async fn outcomes(
     db: &mut PgConnection,
     after: Position,
@@ -100,7 +107,8 @@ pub(crate) fn outcome_from_row(row: &PgRow) -> Result<StoredOutcome, ReadError> 
     sql::stored_outcome(OutcomeRow::from_row(row)?)
 }
 
-/// Verifies the last entries, the end of the tree and the head row.
+/// Verifies the last entries, the right edge of the Merkle tree and the `head` row, and returns the
+/// state from which appends continue.
 pub(crate) async fn verified_tip(db: &mut PgConnection) -> Result<Tip, ReadError> {
     let (head, tree_head) = heads(db).await?;
     let mut tail = Tail::new(head);

@@ -1,6 +1,8 @@
-//! Connections to the database. Only one of them, the sequencer's, holds the log's lock, and only
-//! it can append to the log. Each connection takes a role that has only the rights it needs. A
-//! database whose commits aren't durable is refused.
+//! Connects to PostgreSQL, finds the primary, and sets up sessions for writing or reading the log.
+//!
+//! The *sequencer* is the log's single writer. Only its session holds the log's advisory lock and
+//! can append. Every session switches to a least-privilege role. A database that is configured to
+//! acknowledge commits before they are durable is rejected.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,56 +16,59 @@ use crate::open::{OpenError, StoreOptions};
 use crate::password::Password;
 use crate::read::ReadError;
 
-/// PostgreSQL 15, as `server_version_num` has it. Older versions are no longer maintained.
+/// PostgreSQL 15, in the format of `server_version_num`. Older versions are no longer maintained.
 const MIN_VERSION: i32 = 150_000;
 /// The version of the tables in `schema.sql`.
 const FORMAT: i32 = 1;
 const SCHEMA: &str = include_str!("schema.sql");
 
-/// The database ends the session of a sequencer after this time without a message, so that another
-/// one can take over.
+/// The database terminates the sequencer's session after this much idle time, which releases the
+/// lock so that another server can take over.
 pub(crate) const LEASE: Duration = Duration::from_secs(10);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long each of several hosts can take to say whether it is the primary.
+/// How long each host of a multi-host URL has to report whether it is the primary.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Query plans are made while tables are still small, so these settings make them use indexes.
+/// Plans are cached while the tables are still small, so these settings force them to use indexes.
 const PLANNER_SETTINGS: &str = "SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off; SET work_mem = '32MB';";
-/// `idle_session_timeout` is the [`LEASE`]. `commit.rs` needs the warnings.
+/// Initializes the sequencer's session. `idle_session_timeout` must equal [`LEASE`]. `commit.rs`
+/// depends on receiving warnings.
 const SEQUENCER: &str = "SET ROLE strongroom_sequencer; SET idle_session_timeout = '10s';
   SET statement_timeout = 0; SET lock_timeout = 0; SET tcp_keepalives_idle = 5;
   SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3; SET client_min_messages = warning;";
-/// A reader may be idle for any time, whatever the database's default is.
+/// Initializes a read-only session, which may stay idle indefinitely regardless of the database's
+/// default.
 pub(crate) const READER: &str =
     "SET ROLE strongroom_reader; SET default_transaction_read_only = on;
   SET idle_session_timeout = 0;";
 
-/// A setting with which each session begins. Poolers such as PgBouncer refuse or drop it, so a
-/// session that has it is a direct connection.
+/// A custom startup parameter that detects connection poolers. PgBouncer and the like reject or
+/// drop it, so a session that has it is a direct connection.
 const DIRECT: &str = "strongroom.direct";
 const GET_DIRECT: &str = "SELECT current_setting('strongroom.direct', true)";
-const NOT_DIRECT: &str = "connect to PostgreSQL directly, because a pooler such as PgBouncer could keep the log locked after \
-  this program has ended";
+const NOT_DIRECT: &str = "connect to PostgreSQL directly, because a pooler such as PgBouncer \
+could keep the log locked after this process exits";
 
-/// The two numbers of the advisory lock, as in `schema.sql`: "SRlg" and 1.
+/// Takes the log's advisory lock. The two keys must match `schema.sql`: "SRlg" in ASCII, and 1.
 const TRY_LOCK: &str = "SELECT pg_try_advisory_lock(1397910631, 1)";
 const UNLOCK: &str = "SELECT pg_advisory_unlock_all()";
 
-/// Where a database is, and how to log in.
+/// The address and credentials of a database on one host.
 #[derive(Clone)]
 pub(crate) struct Target {
     options: PgConnectOptions,
-    /// The database without the user, for messages.
+    /// The database and host, without the user, for error messages.
     name: String,
 }
 
 impl Target {
-    /// Finds the database at `postgres://user@host:port/database`. Of several hosts it takes the primary.
+    /// Resolves `postgres://user@host:port/database` to one host: the primary, if the URL lists
+    /// several.
     ///
-    /// It stays with this host, because readers must see what the sequencer wrote. After a failover the log stops, and is
-    /// opened again.
+    /// The choice is fixed, because readers must see what the sequencer wrote. After a failover the
+    /// log stops and must be reopened.
     pub(crate) async fn find(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         match <[Self; 1]>::try_from(Self::for_each_host(url, options)?) {
             Ok([target]) => Ok(target),
@@ -71,7 +76,7 @@ impl Target {
         }
     }
 
-    /// Parses the URL, and reads the password from its file, without connecting.
+    /// Returns one target per host in the URL. Reads the password file, but doesn't connect.
     pub(crate) fn for_each_host(url: &str, options: &StoreOptions) -> Result<Vec<Self>, OpenError> {
         match url.parse::<LogLocation>().map_err(|error| OpenError::Refused(error.to_string()))? {
             LogLocation::Postgres(_) => {}
@@ -82,7 +87,8 @@ impl Target {
         url_of_each_host(url).iter().map(|url| Self::new(url, options)).collect()
     }
 
-    /// `url` has one host. Without a password file, libpq's PGPASSFILE and `~/.pgpass` are used.
+    /// `url` must have a single host. Without a password file, libpq's `PGPASSFILE` and `~/.pgpass`
+    /// apply.
     fn new(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let refused = |reason: String| OpenError::Refused(reason);
         let connect: PgConnectOptions = url
@@ -108,12 +114,14 @@ impl Target {
         self.options.clone()
     }
 
+    /// Opens a connection, and rejects it if it goes through a pooler.
     async fn connect(&self) -> Result<PgConnection, OpenError> {
         let connecting = PgConnection::connect_with(&self.options);
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
         let silent = || format!("the server of {} doesn't respond", self.name);
         let mut db = connected.map_err(|_elapsed| OpenError::Unavailable(silent()))??;
-        // Checked before anything is locked or set, because a pooler would give it to others.
+        // Check before taking locks or changing settings, which a pooler would pass on to other
+        // clients.
         let setting = sqlx::raw_sql(GET_DIRECT).fetch_one(&mut db).await?;
         if setting.try_get::<Option<String>, _>(0)?.is_none() {
             return Err(OpenError::Refused(NOT_DIRECT.to_owned()));
@@ -129,18 +137,19 @@ impl Target {
         Ok(is_primary)
     }
 
-    /// Opens a session and closes it again, to get the exact error if that fails.
-    /// [`super::connections::Connections`] would only report that there is no connection.
+    /// Opens and closes a trial session to surface the exact error, where
+    /// [`super::connections::Connections`] would report only that no connection is available.
     pub(crate) async fn try_session(&self, session: &'static str) -> Result<(), OpenError> {
         let mut db = self.connect().await?;
         prepare(&mut db, session).await?;
         Ok(db.close().await?)
     }
 
-    /// The session that writes. It takes the lock, and creates the tables if needed.
+    /// Opens the writing session, takes the lock, and creates the tables if necessary.
     ///
-    /// The lock comes first, so that two servers can't create the tables at once. `prepare` comes
-    /// after all that needs the login's own rights, because it changes to a role with fewer.
+    /// The lock comes first, so that two servers can't create the tables concurrently. `prepare`
+    /// drops to a less privileged role, so it follows everything that needs the login's own
+    /// privileges.
     pub(crate) async fn sequencer(&self) -> Result<PgConnection, OpenError> {
         let mut db = self.connect().await?;
         check_server(&mut db).await?;
@@ -155,7 +164,7 @@ impl Target {
         Ok(db)
     }
 
-    /// A read-only session for a log.
+    /// Opens a read-only session, and checks the log's format version.
     pub(crate) async fn reader(&self) -> Result<PgConnection, OpenError> {
         let mut db = self.connect().await?;
         prepare(&mut db, READER).await?;
@@ -164,7 +173,8 @@ impl Target {
     }
 }
 
-/// Asks every host, because an old primary can still run after a failover, and nothing may be written to that one.
+/// Returns the only primary among `targets`. Probes every host, because after a failover the old
+/// primary may still be running, and must not be written to.
 async fn find_primary(targets: Vec<Target>) -> Result<Target, OpenError> {
     let mut primary: Option<Target> = None;
     let mut refusal = None;
@@ -189,13 +199,13 @@ async fn find_primary(targets: Vec<Target>) -> Result<Target, OpenError> {
             Err(_elapsed) => reasons.push(format!("{} doesn't respond", target.name)),
         }
     }
-    // Waiting doesn't help against a wrong password, so such an error comes first.
+    // Prefer a permanent error such as a wrong password, because retrying won't fix it.
     let no_primary =
         || OpenError::Unavailable(format!("no host is the primary ({})", reasons.join("; ")));
     primary.ok_or_else(|| refusal.unwrap_or_else(no_primary))
 }
 
-/// Sets how queries are planned, and then runs the SQL in `session`.
+/// Applies the planner settings, and then runs the initialization SQL in `session`.
 pub(crate) async fn prepare(
     db: &mut PgConnection,
     session: &'static str,
@@ -205,14 +215,15 @@ pub(crate) async fn prepare(
     Ok(())
 }
 
-/// Releases the lock explicitly, because the database notices the end of a session a little later.
+/// Closes the session, first releasing the lock explicitly because the database notices a
+/// disconnect only after a delay.
 pub(crate) async fn close(mut db: PgConnection) -> Result<(), sqlx::Error> {
     sqlx::query(UNLOCK).execute(&mut db).await?;
     db.close().await
 }
 
-/// Refuses a database that acknowledges commits before they are durable, and a replica, which
-/// can't be written to.
+/// Rejects a server that is too old, is a standby, doesn't use UTF-8, or acknowledges commits
+/// before they are durable.
 async fn check_server(db: &mut PgConnection) -> Result<(), OpenError> {
     let row = sqlx::query(
         "SELECT current_setting('server_version_num')::integer, pg_is_in_recovery(),
@@ -262,7 +273,8 @@ async fn create_tables(db: &mut PgConnection) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Warns if the login could remove the database's own protection of the log.
+/// Warns if the login role owns the log's schema, and could therefore remove the database-side
+/// protection of the log.
 async fn warn_if_owner(db: &mut PgConnection) -> Result<(), OpenError> {
     let is_owner: bool = sqlx::query_scalar(
         "SELECT pg_has_role(nspowner, 'MEMBER') FROM pg_namespace WHERE nspname = 'strongroom_log'",
@@ -292,7 +304,7 @@ async fn check_format(db: &mut PgConnection) -> Result<(), OpenError> {
     }
 }
 
-/// 42P01 `undefined_table`, 3F000 `invalid_schema_name`.
+/// Matches the SQLSTATEs 42P01 (`undefined_table`) and 3F000 (`invalid_schema_name`).
 fn is_undefined(error: &dyn sqlx::error::DatabaseError) -> bool {
     matches!(error.code().as_deref(), Some("42P01" | "3F000"))
 }
@@ -310,18 +322,18 @@ impl From<sqlx::Error> for ReadError {
 impl From<sqlx::Error> for OpenError {
     fn from(error: sqlx::Error) -> Self {
         match sqlstate(&error).as_deref() {
-            // An operator must change the login, its rights, or the database's name.
+            // An operator must fix the credentials, the role's privileges or the database name.
             Some("28000" | "28P01" | "3D000" | "42501" | "42704") => {
-                Self::Refused(format!("PostgreSQL refuses: {error}"))
+                Self::Refused(format!("PostgreSQL denied access: {error}"))
             }
-            // protocol_violation: "unsupported startup parameter".
+            // protocol_violation: a pooler rejected `DIRECT` as an "unsupported startup parameter".
             Some("08P01") => Self::Refused(format!("{NOT_DIRECT}: {error}")),
             _ => ReadError::from(error).into(),
         }
     }
 }
 
-/// The SQLSTATE (PostgreSQL manual, appendix A), if the database sent one.
+/// Returns the SQLSTATE (PostgreSQL manual, appendix A), if the error came from the database.
 fn sqlstate(error: &sqlx::Error) -> Option<String> {
     error.as_database_error()?.code().map(std::borrow::Cow::into_owned)
 }

@@ -1,7 +1,9 @@
-//! The tables with the hashes of the log's Merkle tree, so that a proof needn't read all entries.
-//! `leaf_tiles` has the leaves, 256 in each row. `subtrees` has the hash over each 256 leaves, over
-//! each 256², and so on. Only what is full is stored, because it never changes. The leaves after it
-//! are computed from their entries.
+//! Reads the log's Merkle tree from PostgreSQL, so that proofs don't have to read every entry.
+//!
+//! A *tile* is a run of up to 256 hashes at one level of the tree. `leaf_tiles` stores 256 leaf
+//! hashes per row. `subtrees` stores the root of every 256 leaves, of every 256² leaves, and so on.
+//! Only complete tiles and subtrees are stored, because they never change. The remaining leaves are
+//! hashed from their entries on demand.
 
 use sqlx::postgres::PgConnection;
 use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
@@ -10,7 +12,7 @@ use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
 use crate::tree::{TileSource, Tree, check_width, leaf_hashes};
 
-/// The hashes of tiles in a log with `durable` entries.
+/// Returns the hashes of each tile, in a log whose last durable entry is at `durable`.
 pub(crate) async fn tiles(
     db: &mut PgConnection,
     tiles: &[Tile],
@@ -62,7 +64,8 @@ async fn hashes(
     }
 }
 
-/// The tree of an existing log, compared with the root in the head row.
+/// Rebuilds the in-memory tree of an existing log, and verifies it against `head` from the `head`
+/// row.
 pub(crate) async fn reopen(db: &mut PgConnection, head: TreeHead) -> Result<Tree, ReadError> {
     let last_tile = sqlx::query_scalar("SELECT max(number) FROM strongroom_log.leaf_tiles");
     let last_tile = last_tile.fetch_one(&mut *db).await?;

@@ -1,8 +1,10 @@
-//! The only session that writes. It stores each batch in one statement, which is also the transaction, so a crash leaves
-//! all of the batch or nothing.
+//! The single session that writes to a PostgreSQL log. It runs on the sequencer's thread, and
+//! stores the batches that the [`Sequencer`] forms from queued appends. Each batch is one statement
+//! and thus one transaction, so a crash leaves all of it or nothing.
 //!
-//! The database ends a session that was silent for ten seconds (the lease), and then another server can
-//! take over the log. So an idle session sends pings.
+//! The session holds a *lease*: the database terminates it after ten idle seconds, so that another
+//! server can take over. An idle session therefore sends pings. A *fencing token* keeps a deposed
+//! writer from appending.
 
 use std::time::{Duration, Instant};
 
@@ -22,18 +24,19 @@ use crate::sql::integer;
 use crate::tip::{CheckedAppend, Tip};
 use crate::tree::LeafTile;
 
-/// Only a batch with a single append is larger.
+/// The size limit of a batch. Only a batch that consists of a single append may exceed it.
 const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 
-/// A batch with fewer appends waits for more, because storing so few takes about as long as storing one.
+/// A smaller batch may wait for more appends, because storing this many takes about as long as
+/// storing one.
 const MIN_BATCH: usize = 64;
 
-/// How long callers take to continue after a response. A small batch waits so long for their next
-/// requests. Sleeping takes up to twice as long.
+/// Roughly how long callers take to submit their next append after a response. A small batch waits
+/// this long for them. The actual sleep can take twice as long.
 const CALLER_PAUSE: Duration = Duration::from_micros(50);
 
-/// How long to wait for the response to a batch. If the database can't reach us for that long, it has
-/// already given the log to another server.
+/// How long to wait for the database to respond. If it can't reach us for this long, our lease has
+/// long expired.
 const DATABASE_TIMEOUT: Duration = Duration::from_mins(1);
 
 const APPEND: &str = "SELECT strongroom_log.append($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11,
@@ -45,28 +48,30 @@ const OUTCOMES: &str =
     JOIN strongroom_log.outcomes AS kept
       ON kept.caller = requested.caller AND kept.key = requested.key";
 
-/// An error that stops the log for good.
+/// An error that stops the log permanently.
 #[derive(Debug, thiserror::Error)]
 enum WriterError {
-    #[error("PostgreSQL failed, and nobody knows whether the last appends were stored: {0}")]
+    #[error("PostgreSQL failed, so the last appends may or may not have been stored: {0}")]
     Postgres(#[from] sqlx::Error),
     #[error(
-        "PostgreSQL didn't respond within a minute: nobody knows whether the last appends were \
-         stored"
+        "PostgreSQL didn't respond within a minute, so the last appends may or may not have been \
+        stored"
     )]
     Silent(#[from] Elapsed),
     #[error(
-        "another server writes to this log now: the database has another head or fencing token than ours"
+        "another server writes to this log now: the database's head or fencing token differs \
+        from ours"
     )]
     Fenced,
     #[error("{0}")]
     Read(#[from] ReadError),
 }
 
+/// The connection that holds the log's write lock.
 pub(crate) struct WritingSession {
     db: PgConnection,
-    /// The number of this session. The database refuses batches of earlier ones, so a server that
-    /// lost the log can't write to it any more.
+    /// This session's sequence number. The database rejects batches with an older token, so a
+    /// server that has lost the lock can no longer write.
     fencing_token: i64,
     /// The number of appends in the last batch.
     last_batch: usize,
@@ -75,25 +80,25 @@ pub(crate) struct WritingSession {
 }
 
 impl WritingSession {
-    /// Takes the lock and a new fencing token, and verifies the end of the log.
+    /// Takes the write lock and a new fencing token, and verifies the tail of the log.
     pub(crate) async fn open(target: &Target) -> Result<(Self, Tip), OpenError> {
         let mut db = target.sequencer().await?;
-        // Before the end of the log is verified, so that no earlier session can append after it.
-        // Once the fencing token has reached a replica, so has everything that earlier sessions left.
+        // Fence before verifying the tail, so that no earlier session can append afterward. Once
+        // the new token has reached a replica, so has everything that earlier sessions committed.
         let taking =
             sqlx::query_scalar("SELECT strongroom_log.take_fencing_token()").fetch_one(&mut db);
         let taken = timeout(DATABASE_TIMEOUT, replicated(Box::pin(taking))).await;
-        let silent = "PostgreSQL didn't commit within a minute: see whether it has a replica";
+        let silent = "PostgreSQL didn't commit within a minute: check whether it has a replica";
         let fencing_token =
             taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
         let tip = query::verified_tip(&mut db).await?;
         Ok((Self { db, fencing_token, last_batch: 0, last_contact: Instant::now() }, tip))
     }
 
-    /// Stores batches until the log is closed or something fails.
+    /// Stores batches until the log is closed or an error stops it.
     pub(crate) async fn run(mut self, mut sequencer: Sequencer) {
         match self.store_batches(&mut sequencer).await {
-            // Everything is stored. The session also ends if this fails.
+            // Everything is stored, and the session ends even if closing fails.
             Ok(()) => drop(close(self.db).await),
             Err(error) => sequencer.stop(error.to_string()),
         }
@@ -101,14 +106,14 @@ impl WritingSession {
 
     async fn store_batches(&mut self, sequencer: &mut Sequencer) -> Result<(), WriterError> {
         loop {
-            // A third of the lease, so that the database hears from us in time even if a ping is late.
+            // Wake after a third of the lease, so that even a late ping renews it in time.
             match timeout(LEASE / 3, sequencer.wait()).await {
                 Ok(true) => self.store_batch(sequencer).await?,
                 Ok(false) => return Ok(()),
                 Err(_idle) => {}
             }
-            // Appends that store nothing can keep us busy while the database hears nothing. A ping also
-            // notices if the database has ended the session.
+            // Check on every iteration: a stream of rejected appends can keep us busy without any
+            // database traffic. The ping also detects a session that the database has terminated.
             if self.last_contact.elapsed() >= LEASE / 3 {
                 timeout(DATABASE_TIMEOUT, self.db.ping()).await??;
                 self.last_contact = Instant::now();
@@ -116,6 +121,7 @@ impl WritingSession {
         }
     }
 
+    /// Forms, stores and acknowledges one batch.
     async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), WriterError> {
         self.take_batch(sequencer);
         let known_outcomes = timeout(DATABASE_TIMEOUT, self.outcomes(&sequencer.keys())).await??;
@@ -130,21 +136,23 @@ impl WritingSession {
         Ok(())
     }
 
-    /// Waits as long as more appends arrive, until there are as many as in the last batch, because one commit for
-    /// everybody is faster than two that take turns.
+    /// Collects the next batch, waiting while appends keep arriving until there are as many as in
+    /// the last batch, up to [`MIN_BATCH`]. One commit for all callers is faster than two groups
+    /// that alternate.
     fn take_batch(&mut self, sequencer: &mut Sequencer) {
         let mut count_before = 0;
         let mut count = sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         while count_before < count && count < self.last_batch.min(MIN_BATCH) {
             count_before = count;
-            // This thread has nothing else to do, and Tokio's shortest sleep is a millisecond.
+            // Blocking is fine on this dedicated thread, and Tokio's shortest sleep is a
+            // millisecond.
             std::thread::sleep(CALLER_PAUSE);
             count = sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         }
         self.last_batch = count;
     }
 
-    /// Looks up the stored responses for these requests, in one query.
+    /// Looks up the responses already stored under these idempotency keys, in one query.
     async fn outcomes(&mut self, requests: &[&Idempotency]) -> Result<OutcomesByKey, WriterError> {
         let mut known_outcomes = OutcomesByKey::new();
         if requests.is_empty() {
@@ -160,8 +168,9 @@ impl WritingSession {
         Ok(known_outcomes)
     }
 
-    /// Returns false, and stores nothing, if the database has another head than the batch follows, or another
-    /// server has taken a new fencing token. After an error nobody knows whether the batch was stored.
+    /// Commits `batch`. Returns `false` and stores nothing if the batch doesn't extend the
+    /// database's head, or if another server has taken a newer fencing token. After an error, the
+    /// batch may or may not have been stored.
     async fn store(&mut self, batch: &Batch) -> Result<bool, sqlx::Error> {
         let Batch { before, tip, rows, outcomes, completed_hashes, .. } = batch;
         let tiles = &completed_hashes.leaf_tiles;
@@ -193,7 +202,7 @@ impl WritingSession {
     }
 }
 
-/// One value of each row, because `unnest` needs a list for each column.
+/// Collects one field of every row into an array, because `unnest` takes one array per column.
 fn column<'a, R, T>(rows: &'a [R], value: impl Fn(&'a R) -> T) -> Vec<T> {
     rows.iter().map(value).collect()
 }

@@ -1,4 +1,4 @@
-//! A SQLite log that is opened only for reading, possibly while a server writes to it.
+//! Read-only access to a SQLite log for audit tools, possibly while a server writes to it.
 
 use std::path::Path;
 
@@ -10,30 +10,30 @@ use crate::open::OpenError;
 use crate::read::ReadError;
 use crate::sqlite::{query, schema};
 
-/// Opening the log verifies no entry.
+/// A [`RawLog`] on SQLite. Opening it verifies no entries.
 pub struct SqliteAudit {
     db: Connection,
 }
 
 impl SqliteAudit {
-    /// Opens the log, which can also be on a read-only medium.
+    /// Opens the log at `path`, which may be on a read-only medium.
     pub fn open_read_only(path: impl AsRef<Path>) -> Result<Self, OpenError> {
         schema::check_sqlite()?;
         Ok(Self { db: schema::reader(path.as_ref())? })
     }
 
-    /// The head that the file claims to have.
+    /// Returns the stored head, without checking it against the entries.
     pub fn head(&self) -> Result<Head, ReadError> {
         Ok(query::heads(&self.db)?.0)
     }
 
-    /// See [`RawLog::raw_after`].
+    /// The blocking equivalent of [`RawLog::raw_after`].
     pub fn raw_after(&self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
         Ok(query::rows_from(&self.db, after.saturating_add(1), limit)?.rows)
     }
 }
 
-/// Reads on the caller's thread, because a page is short.
+/// Reads block the caller's thread, which is acceptable because pages are small.
 impl RawLog for SqliteAudit {
     fn head(&mut self) -> BoxFuture<'_, Result<Head, ReadError>> {
         Box::pin(std::future::ready(Self::head(self)))

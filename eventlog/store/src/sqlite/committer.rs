@@ -1,6 +1,8 @@
-//! Stores batches through the only connection that writes. A batch has the appends of several
-//! callers, which share one transaction and one fsync. After a failed fsync the committer never
-//! tries again, because the disk's contents are unknown until the log is reopened and verified.
+//! The single writer of a SQLite log. It runs on the sequencer's thread, and stores the batches
+//! that the [`Sequencer`] forms from queued appends, each with one transaction and one fsync.
+//!
+//! A failed fsync is never retried, because the contents of the disk are unknown until the log is
+//! reopened and verified.
 
 use rusqlite::{Connection, params};
 use strongroom_eventlog::Head;
@@ -13,17 +15,19 @@ use crate::sequencer::{OutcomesByKey, Sequencer};
 use crate::sql::integer;
 use crate::tip::{CheckedAppend, Row, Tip};
 
-/// Only a batch with a single append is larger.
+/// The size limit of a batch. Only a batch that consists of a single append may exceed it.
 const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 
-/// SQLite's write-ahead log (WAL) is copied into the database when its entries have about this size. Appends wait
-/// meanwhile: with 8 MiB, twice as long. A smaller value would cost more throughput, because each copy needs three fsyncs.
+/// The write-ahead log (WAL) is checkpointed once its entries reach about this size.
+///
+/// Appends stall during a checkpoint, twice as long at 8 MiB. A smaller value would cost
+/// throughput, because each checkpoint takes three fsyncs.
 const MAX_WAL_BYTES: usize = 1024 * 1024;
 
-/// Counts for each batch besides its entries, so that the WAL has at most 512 batches.
+/// Bytes added to the WAL estimate for every batch, which limits the WAL to about 512 batches.
 const BATCH_OVERHEAD: usize = 2 * 1024;
 
-/// An error that stops the log for good.
+/// An error that stops the log permanently.
 #[derive(Debug, thiserror::Error)]
 enum Fatal {
     #[error("SQLite failed: {0}")]
@@ -32,9 +36,10 @@ enum Fatal {
     Read(#[from] ReadError),
 }
 
+/// Owns the only writing connection, and the lock that excludes other processes.
 pub(crate) struct Committer {
     db: Connection,
-    /// About how much the WAL has that the database lacks.
+    /// An estimate of the bytes written to the WAL since the last checkpoint.
     wal_bytes: usize,
     _lock: WriteLock,
 }
@@ -45,7 +50,8 @@ impl Committer {
         Self { db, wal_bytes: 0, _lock: lock }
     }
 
-    /// Stores batches until the log is closed or something fails. It blocks, so it needs a thread of its own.
+    /// Stores batches until the log is closed or an error stops it. This blocks, so it needs a
+    /// dedicated thread.
     pub(crate) fn run(mut self, mut sequencer: Sequencer) {
         while sequencer.wait_blocking() {
             if let Err(fatal) = self.store_batch(&mut sequencer) {
@@ -57,7 +63,8 @@ impl Committer {
         }
     }
 
-    /// Stores the queued appends in one transaction with one fsync. A crash before the commit leaves nothing of them.
+    /// Stores the queued appends in one transaction with one fsync. A crash before the commit
+    /// leaves none of them.
     fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), Fatal> {
         if self.wal_bytes > MAX_WAL_BYTES {
             self.checkpoint()?;
@@ -73,7 +80,8 @@ impl Committer {
         self.insert_entries(&batch.rows)?;
         batch.outcomes.iter().try_for_each(|outcome| self.insert_outcome(outcome))?;
         tree::store(&self.db, &batch.completed_hashes)?;
-        // A batch without entries doesn't move the head. It may have responses to refused requests.
+        // A batch without entries doesn't move the head, but may store responses to refused
+        // requests.
         if !batch.rows.is_empty() {
             self.set_head(&batch.tip)?;
         }
@@ -84,8 +92,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Copies the WAL into the database. SQLite calls this a checkpoint, which has nothing to do
-    /// with the log's signed checkpoints. Its automatic one wouldn't report a failed fsync.
+    /// Runs a WAL checkpoint, which is unrelated to the log's signed checkpoints. We do this
+    /// explicitly because SQLite's automatic checkpoint wouldn't report a failed fsync.
     fn checkpoint(&mut self) -> Result<(), Fatal> {
         self.wal_bytes = 0;
         self.db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))?;

@@ -1,5 +1,6 @@
-//! [`KeyValues`] in a SQLite file, for servers whose log isn't on PostgreSQL. They are what servers
-//! keep besides the log, such as sessions.
+//! The SQLite implementation of [`KeyValues`], for server state outside the log, such as sessions.
+//!
+//! It lives in a database file of its own, and is used whenever the log isn't on PostgreSQL.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,7 +23,7 @@ pub(crate) struct SqliteKeyValues {
 }
 
 impl SqliteKeyValues {
-    /// Creates the file if it is missing.
+    /// Opens the store at `path`, creating the file if necessary.
     pub(crate) fn open(path: &Path) -> Result<Self, OpenError> {
         schema::check_sqlite()?;
         let db = Connection::open(path)?;
@@ -34,7 +35,7 @@ impl SqliteKeyValues {
         Ok(Self { db: Arc::new(Mutex::new(db)) })
     }
 
-    /// Works on another thread, because a write waits for the disk.
+    /// Runs `work` on the blocking thread pool, because a write waits for an fsync.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
@@ -54,8 +55,8 @@ impl KeyValues for SqliteKeyValues {
         key: &'a str,
     ) -> BoxFuture<'a, Result<Option<StoredValue>, KeyValuesError>> {
         Box::pin(async move {
-            // Each request reads its token, and changing threads takes longer than that. But a write may have the
-            // connection, and wait for the disk.
+            // Fast path: every API request looks up its token, which is cheaper than a thread
+            // handoff. But don't block on the mutex, because a write may hold it during an fsync.
             if let Ok(db) = self.db.try_lock() {
                 return read(&db, key).map_err(|error| KeyValuesError(error.to_string()));
             }
@@ -87,13 +88,14 @@ fn read(db: &Connection, key: &str) -> rusqlite::Result<Option<StoredValue>> {
     db.prepare_cached(&with_sqlite_parameters(GET))?.query_row([key], read_stored).optional()
 }
 
-/// Returns `false`, and changes nothing, if a value isn't as the caller has read it.
+/// Applies `changes` in one transaction. Returns `false` and rolls back if any value has changed
+/// since it was read.
 fn write(db: &mut Connection, changes: &[Change]) -> rusqlite::Result<bool> {
     let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
     for Change { key, expected_version, version, value, statement } in changes {
         let mut prepared = transaction.prepare_cached(&with_sqlite_parameters(statement))?;
         let arguments = params![key, expected_version, version, value];
-        // SQLite refuses arguments after the last one that the statement uses.
+        // SQLite rejects arguments beyond the last parameter that the statement uses.
         let arguments = arguments.iter().take(prepared.parameter_count());
         if prepared.execute(params_from_iter(arguments))? == 0 {
             return Ok(false);
@@ -103,7 +105,7 @@ fn write(db: &mut Connection, changes: &[Change]) -> rusqlite::Result<bool> {
     Ok(true)
 }
 
-/// `sql` has PostgreSQL's parameters, such as `$1`. SQLite writes them `?1`.
+/// Rewrites PostgreSQL placeholders (`$1`) in SQLite's syntax (`?1`).
 fn with_sqlite_parameters(sql: &str) -> String {
     sql.replace('$', "?")
 }

@@ -1,6 +1,8 @@
-//! The log on SQLite, the default backend. Appends wait in a queue for the sequencer, a thread
-//! that has the only connection that writes. Readers use other connections, on their own threads.
-//! A lock file keeps other processes from writing.
+//! The event log backend for SQLite, which is the default.
+//!
+//! All appends go through the *sequencer*, a thread that takes them from a queue and commits them
+//! in batches over the only writing connection. Reads use a pool of read-only connections, on the
+//! caller's thread. A lock file keeps other processes from writing.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
@@ -46,15 +48,17 @@ impl From<ReadOnlyError> for OpenError {
     }
 }
 
-/// A log in a SQLite file, open for writing. Clones share the same log. Dropping the last one waits
-/// for queued appends, and then another process can open the log.
+/// An event log in a SQLite file, open for writing.
+///
+/// Clones share the same log. Dropping the last clone waits for queued appends to finish, after
+/// which another process can open the log.
 #[derive(Clone)]
 pub struct SqliteLog {
     queue: AppendQueue,
     reading: Reading,
 }
 
-/// Subscriptions keep only this part, so they don't keep the log locked.
+/// The read half of the log. Subscriptions hold only this, so they don't keep the write lock.
 #[derive(Clone)]
 struct Reading {
     pool: Arc<Pool>,
@@ -62,23 +66,30 @@ struct Reading {
     heads: watch::Receiver<Head>,
 }
 
+/// A fixed set of read-only connections.
 struct Pool {
     connections: Vec<Mutex<Connection>>,
-    /// If all connections are busy, callers wait for them in turn.
+    /// A round-robin counter that picks the connection to wait for when all are busy.
     turn: AtomicUsize,
 }
 
 impl SqliteLog {
-    /// Opens the log at `path` with the default [`StoreOptions`], or creates it.
+    /// Like [`Self::open_with`], with the default [`StoreOptions`].
     pub fn open(path: impl AsRef<Path>) -> Result<Self, OpenError> {
         Self::open_with(path, &StoreOptions::default())
     }
 
-    /// Opens the log at `path`, or creates it. Verifies its last entries and its head.
+    /// Opens the log at `path`, creating it if necessary, and verifies its last entries and its
+    /// head.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError::Locked`] if another process is writing to the log, and [`OpenError::Corrupt`]
+    /// if verification fails.
     pub fn open_with(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self, OpenError> {
         let path = path.as_ref();
         schema::check_sqlite()?;
-        // Before `schema::writer`, which rewrites the WAL: no other process may add to it meanwhile.
+        // Lock first: `schema::writer` rewrites the WAL, and no other process may append meanwhile.
         let lock = WriteLock::take(path)?;
         let db = schema::writer(path)?;
         sync_directory(path)?;
@@ -89,7 +100,7 @@ impl SqliteLog {
         Ok(Self { queue: queue.with_thread(thread), reading })
     }
 
-    /// The number of commits since the log was opened. Several appends can share one.
+    /// Returns the number of commits since the log was opened. Several appends can share one.
     pub fn commits(&self) -> u64 {
         self.queue.commits()
     }
@@ -111,7 +122,7 @@ impl SplitLog for SqliteLog {
     }
 }
 
-/// Reads on the caller's thread, because a page is short and changing threads takes as long.
+/// Reads block the caller's thread, because reading a page takes no longer than a thread handoff.
 impl ReadLog for Reading {
     fn head(&self) -> Head {
         *self.heads.borrow()
@@ -123,7 +134,7 @@ impl ReadLog for Reading {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
         Box::pin(async move {
-            // Taken before reading, because entries that are durable now must be found.
+            // Sample the head before the query, so that every entry up to it must be found.
             let durable = self.head().position;
             self.pool.with(|db| query::read_from(db, from, limit, durable))
         })
@@ -167,7 +178,7 @@ impl Pool {
         Ok(Self { connections, turn: AtomicUsize::new(0) })
     }
 
-    /// Uses the first free connection, or waits for one of them.
+    /// Runs `read` on the first free connection, or blocks on one if all are busy.
     fn with<T>(
         &self,
         read: impl FnOnce(&Connection) -> Result<T, ReadError>,
@@ -184,23 +195,23 @@ impl Pool {
     }
 }
 
-/// The name of a new file is durable only after its directory was synced.
+/// Fsyncs the directory that contains `log`, which makes a new file's directory entry durable.
 fn sync_directory(log: &Path) -> Result<(), OpenError> {
     let directory = log.parent().filter(|parent| !parent.as_os_str().is_empty());
     let directory = directory.unwrap_or_else(|| Path::new("."));
     Ok(File::open(directory)?.sync_all()?)
 }
 
-/// The lock that lets one process write to a log. The operating system releases it when the process
-/// ends.
+/// The file lock that restricts a log to one writing process. The OS releases it when the process
+/// exits.
 #[derive(Debug)]
 pub(crate) struct WriteLock {
     file: File,
 }
 
 impl Drop for WriteLock {
-    /// Closing the file isn't enough. While another thread starts a program, the child process has a copy of it, which
-    /// keeps the lock (flock(2)).
+    /// Unlocks explicitly, because closing the file isn't enough: a child process that another
+    /// thread is spawning has a copy of the descriptor, which keeps the lock held (see flock(2)).
     fn drop(&mut self) {
         if let Err(error) = self.file.unlock() {
             tracing::warn!(%error, "the log stays locked until its lock file is closed");
@@ -209,7 +220,7 @@ impl Drop for WriteLock {
 }
 
 impl WriteLock {
-    /// Locks the file `<log>.lock` beside the log. The file stays there, because only its lock
+    /// Locks `<log>.lock` without blocking. The file is never removed, because only the lock on it
     /// matters.
     pub(crate) fn take(log: &Path) -> Result<Self, OpenError> {
         let mut path = log.as_os_str().to_owned();

@@ -1,4 +1,6 @@
-//! Keeps the newest entries in memory. All subscriptions want them at the same moment, so only the
+//! An in-memory cache of a SQLite log's newest entries, behind `ReadLog::read_next`.
+//!
+//! After each commit, all subscriptions request the same entries at once. With the cache, only the
 //! first one reads them from the database.
 
 use std::sync::{Mutex, PoisonError};
@@ -7,22 +9,23 @@ use strongroom_eventlog::Position;
 
 use crate::read::{Continuity, PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 
-/// Entries without a gap, up to the last one that a subscription has read.
+/// A contiguous run of recent entries, ending at the last one that a subscription has read.
 #[derive(Default)]
 pub(super) struct NewestEntries {
     newest: Mutex<Page>,
 }
 
 impl NewestEntries {
-    /// Returns entries from `from` on. Calls `read` if no subscription has read them yet. `durable`
-    /// is the log's last entry.
+    /// Returns entries starting at `from`, calling `read` on a cache miss. `durable` is the
+    /// position of the log's head.
     pub(super) fn page(
         &self,
         from: Position,
         durable: Position,
         read: impl FnOnce() -> Result<Vec<Record>, ReadError>,
     ) -> Result<Vec<Record>, ReadError> {
-        // A subscription that is far behind must not delay the others.
+        // A subscription that is far behind bypasses the cache, so that it doesn't delay the
+        // others.
         let behind = durable.get().saturating_sub(from.get());
         if !usize::try_from(behind).is_ok_and(|behind| behind < PAGE_LIMIT) {
             return read();
@@ -52,12 +55,14 @@ struct Page {
 }
 
 impl Page {
-    /// Adds another page. Begins again with it if it doesn't follow, or if there is too much.
+    /// Appends `page` to the cache, first clearing the cache if it is full or `page` isn't
+    /// contiguous with it.
     fn join(&mut self, page: &[Record]) -> Result<(), ReadError> {
         let is_full = self.records.len() + page.len() > PAGE_LIMIT || self.bytes > PAGE_BYTES;
         match (self.records.last(), page.first()) {
             (Some(last), Some(next)) if last.entry.position.next() == Some(next.entry.position) => {
-                // The new entries were compared with each other, but not yet with the last old one.
+                // The page's hash chain is already verified, but not its link to the last cached
+                // entry.
                 let mut continuity = Continuity::from(last.entry.position);
                 continuity.follow(last)?;
                 continuity.follow(next)?;

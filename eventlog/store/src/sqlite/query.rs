@@ -1,4 +1,7 @@
-//! Reads a log's tables.
+//! Read queries on a SQLite log's tables, shared by readers, the writer and audits.
+//!
+//! The checks on the returned rows are shared with PostgreSQL, in `crate::sql`. An *outcome* is the
+//! response stored under a request's idempotency key.
 
 use rusqlite::{Connection, OptionalExtension, params};
 use strongroom_eventlog::{Head, Position, TreeHead};
@@ -30,12 +33,13 @@ impl From<rusqlite::Error> for ReadError {
     }
 }
 
+/// Returns the chain head and the Merkle tree head from the `head` row, unverified.
 pub(crate) fn heads(db: &Connection) -> Result<(Head, TreeHead), ReadError> {
     let mut statement = db.prepare_cached("SELECT position, leaf, root FROM head WHERE id = 1")?;
     sql::heads(statement.query_row([], |row| row.try_into()).optional()?)
 }
 
-/// Returns a page of unchecked rows.
+/// Returns a page of unverified rows, starting at stored position `from`.
 pub(crate) fn rows_from(db: &Connection, from: i64, limit: usize) -> Result<RawPage, ReadError> {
     let mut statement = db.prepare_cached(SELECT_ENTRIES)?;
     let mut selected = statement.query(params![from, page_rows(limit)])?;
@@ -51,7 +55,8 @@ pub(crate) fn rows_from(db: &Connection, from: i64, limit: usize) -> Result<RawP
     Ok(RawPage { rows, is_cut: bytes > PAGE_BYTES })
 }
 
-/// Returns a page of the log. Fails if it ends before `durable` without being full.
+/// Returns a page of verified records. Fails as corrupt if a page that isn't full ends before
+/// `durable`, the position of the last durable entry.
 pub(crate) fn read_from(
     db: &Connection,
     from: Position,
@@ -62,7 +67,7 @@ pub(crate) fn read_from(
     rows_from(db, integer(from.get()), limit)?.check(from, limit, durable)
 }
 
-/// The stored response for an idempotency key.
+/// Returns the outcome stored under `caller`'s idempotency key, if any.
 pub(crate) fn outcome(
     db: &Connection,
     caller: &str,
@@ -72,6 +77,7 @@ pub(crate) fn outcome(
     row.optional()?.map(sql::stored_outcome).transpose()
 }
 
+/// Implements [`crate::RawLog::outcomes`].
 pub(crate) fn outcomes(db: &Connection, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
     let refusals = if after == Position::START { "OR position IS NULL" } else { "" };
     let mut statement = db.prepare(&format!(
@@ -85,7 +91,8 @@ pub(crate) fn outcomes(db: &Connection, after: Position) -> Result<Vec<RawOutcom
     outcomes.collect()
 }
 
-/// Verifies the last entries, the end of the tree and the head row.
+/// Verifies the last entries, the right edge of the Merkle tree and the `head` row, and returns the
+/// state from which appends continue.
 pub(crate) fn verified_tip(db: &Connection) -> Result<Tip, ReadError> {
     let (head, tree_head) = heads(db)?;
     let mut tail = Tail::new(head);

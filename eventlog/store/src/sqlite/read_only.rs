@@ -1,4 +1,8 @@
-//! Opens SQLite files only for reading, also on a read-only medium.
+//! Opens a WAL-mode SQLite database read-only, even on a read-only medium.
+//!
+//! Even for reading, SQLite normally creates `-wal` and `-shm` files next to the database. Where it
+//! can't, and the database provably can't change, this module falls back to SQLite's immutable
+//! mode.
 
 use std::fmt::Write as _;
 use std::io::ErrorKind;
@@ -9,28 +13,34 @@ use std::time::Duration;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
+/// The reason why [`open_read_only`] failed.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
 pub enum ReadOnlyError {
+    /// SQLite failed to open or read the file.
     #[error(transparent)]
     Sqlite(#[from] rusqlite::Error),
-    /// The directory isn't writable, but a server may be writing to the file, or has left entries
-    /// beside it.
+    /// The directory isn't writable, and immutable mode is unsafe because a server may be writing
+    /// to the database or has left entries in its WAL.
     #[error(
-        "SQLite must create files beside {path} to read it, but the directory isn't writable: copy \
-         {path}, and {path}-wal if there is one, into a directory where you can write, and name the \
-         copy"
+        "SQLite must create files next to {path} to read it, but the directory isn't writable: \
+        copy {path}, and {path}-wal if it exists, to a writable directory and open the copy"
     )]
     NotWritable { path: PathBuf },
 }
 
-/// A server may be writing to the file.
+/// Opens the SQLite database at `path` read-only. A server may be writing to it concurrently.
+///
+/// # Errors
+///
+/// [`ReadOnlyError::NotWritable`] if SQLite can't create its auxiliary files, unless the file
+/// system is mounted read-only and the WAL is empty.
 pub fn open_read_only(path: &Path) -> Result<Connection, ReadOnlyError> {
     open(path, is_on_read_only_medium(path))
 }
 
-/// To read a log, SQLite needs two more files beside it, `-wal` and `-shm`. Only if the medium is
-/// read-only and no `-wal` has entries, this tells SQLite that the file never changes. Then SQLite
-/// reads it alone, without locks.
+/// Opens the database normally if possible. Otherwise falls back to immutable mode, which needs no
+/// locks or auxiliary files, but only if the medium `is_read_only` and the WAL is empty.
 fn open(path: &Path, is_read_only: bool) -> Result<Connection, ReadOnlyError> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let db = Connection::open_with_flags(path, flags)?;
@@ -48,7 +58,7 @@ fn open(path: &Path, is_read_only: bool) -> Result<Connection, ReadOnlyError> {
     Ok(db)
 }
 
-/// SQLite creates the other files at the first read.
+/// Forces a read, because SQLite creates the `-wal` and `-shm` files only then.
 fn first_read(db: &Connection) -> rusqlite::Result<()> {
     db.query_row("PRAGMA schema_version", [], |_| Ok(()))
 }
@@ -61,6 +71,7 @@ fn is_on_read_only_medium(path: &Path) -> bool {
     statvfs(path).is_ok_and(|system| system.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
+/// Returns `true` if the `-wal` file is not empty, or can't be inspected.
 fn has_pending_entries(path: &Path) -> bool {
     let mut wal = path.as_os_str().to_owned();
     wal.push("-wal");
@@ -70,9 +81,9 @@ fn has_pending_entries(path: &Path) -> bool {
     }
 }
 
-/// A URI that tells SQLite that the file never changes (<https://sqlite.org/uri.html>).
+/// Returns a URI that opens `path` in immutable mode (<https://sqlite.org/uri.html>).
 fn immutable(path: &Path) -> String {
-    // An absolute path follows an empty authority, so that `//a/b` doesn't name the authority `a`.
+    // Give an absolute path an empty authority, so that `//a/b` isn't parsed as the authority `a`.
     let mut uri = String::from(if path.is_absolute() { "file://" } else { "file:" });
     for byte in path.as_os_str().as_bytes() {
         if byte.is_ascii_alphanumeric() || b"/-_.~".contains(byte) {
@@ -94,15 +105,15 @@ mod tests {
     use std::os::unix::fs::symlink;
     use tempfile::TempDir;
 
-    /// A log with one entry, in a directory where SQLite can't create its files, even as root, because
-    /// a broken link has their name.
+    /// Creates a log with one entry for which SQLite can't create the `-shm` file, even as root,
+    /// because a dangling symlink has its name.
     fn sealed() -> (TempDir, PathBuf) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a log? 100%.db");
         let log = SqliteLog::open(&path).unwrap();
         log.append_blocking(append_after(log.head(), &["a"])).unwrap();
         drop(log);
-        // The last connection that can write removes `-wal` and `-shm`.
+        // Closing the last writable connection removes `-wal` and `-shm`.
         let writer = Connection::open(&path).unwrap();
         writer.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())).unwrap();
         drop(writer);

@@ -1,4 +1,7 @@
-//! The tables of a log, and the settings that make it durable. Triggers refuse changes of stored rows.
+//! Opens connections to a SQLite log, with its schema and its durability settings.
+//!
+//! [`writer`] opens the only writing connection and creates the tables. [`reader`] opens a
+//! read-only one. Triggers keep every table except `head` append-only.
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
@@ -12,24 +15,26 @@ use strongroom_eventlog::TreeHead;
 use super::read_only::open_read_only;
 use crate::open::OpenError;
 
-/// SQLite 3.51.3. Older versions can corrupt a database when one connection commits while another resets
-/// the write-ahead log (WAL).
+/// SQLite 3.51.3. Older versions can corrupt a database if one connection commits while another
+/// resets the write-ahead log (WAL).
 const MIN_SQLITE_VERSION: i32 = 3_051_003;
-/// "SRlg". Distinguishes a log from other SQLite files.
+/// "SRlg" in ASCII. Distinguishes a log from other SQLite files.
 const APPLICATION_ID: i32 = 0x5352_6c67;
-/// The version of these tables.
+/// The schema version, stored as `user_version`.
 const FORMAT: i32 = 1;
 
-/// The WAL is rewritten in pieces of this size, to limit the memory.
+/// The WAL is rewritten in chunks of this size, to bound memory use.
 const WAL_CHUNK_BYTES: usize = 1024 * 1024;
 
-/// `entries` has the log, and `outcomes` the responses for repeated requests. With its index, a backup finds the new ones.
+/// `entries` is the log itself. `outcomes` holds the responses stored under idempotency keys, and
+/// its index lets a backup find the new ones. `head` records the last entry and the Merkle root.
 ///
-/// `leaf_tiles` and `subtrees` have the hashes of the log's Merkle tree. A leaf tile has 256 leaves, and a
-/// subtree of level `n` covers `256^n` leaves. Only full ones are stored, because they never change.
+/// `leaf_tiles` and `subtrees` hold the hashes of the Merkle tree. A leaf tile has 256 leaves, and
+/// a subtree at level `n` covers `256^n` leaves. Only complete ones are stored, because they never
+/// change.
 ///
-/// The triggers apply to every connection. But `REPLACE` deletes rows without running them unless
-/// `recursive_triggers` is on, so the writer turns it on.
+/// The triggers apply to every connection. However, `REPLACE` deletes rows without firing them
+/// unless `recursive_triggers` is on, so the writer enables it.
 const TABLES: &str = "
 CREATE TABLE entries (
   position INTEGER PRIMARY KEY, entry BLOB NOT NULL, payload BLOB NOT NULL) STRICT;
@@ -63,7 +68,8 @@ CREATE TRIGGER subtrees_remain BEFORE DELETE ON subtrees
   BEGIN SELECT RAISE(ABORT, 'subtrees are append-only'); END;
 ";
 
-/// Checks the SQLite that is linked, which can differ from the one at build time.
+/// Checks the version of the SQLite library at run time, which can differ from the one at build
+/// time.
 pub(crate) fn check_sqlite() -> Result<(), OpenError> {
     let version = rusqlite::version_number();
     if version < MIN_SQLITE_VERSION {
@@ -72,7 +78,8 @@ pub(crate) fn check_sqlite() -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Opens the only connection that writes. Creates the tables if the file is new.
+/// Opens the only writing connection, and creates the tables if the file is new. The caller must
+/// hold the write lock.
 pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
     rewrite_wal(path)?;
     let db = Connection::open_with_flags(
@@ -83,9 +90,9 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
     )?;
     db.busy_timeout(Duration::from_secs(5))?;
     enable_wal(&db)?;
-    // SQLite's automatic checkpoint copies the WAL into the database, but ignores a failed fsync. So
-    // `Committer::checkpoint` replaces it. `trusted_schema` and `cell_size_check` protect against a file that was
-    // corrupted or altered. The WAL's file is cut to 64 MiB after use, and the cache has at most 64 MiB.
+    // SQLite's automatic checkpoint ignores a failed fsync, so `Committer::checkpoint` replaces it.
+    // `trusted_schema` and `cell_size_check` guard against a corrupt or tampered file. The WAL file
+    // is truncated to 64 MiB after use, and the page cache is limited to 64 MiB.
     db.execute_batch(
         "PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0; PRAGMA recursive_triggers = ON;
          PRAGMA journal_size_limit = 67108864; PRAGMA cache_size = -65536;
@@ -104,8 +111,8 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
     Ok(db)
 }
 
-/// Turns on the write-ahead log. SQLite reports `wal` before it commits this change, which can still fail.
-/// So this reads all rows of the result, which completes the change, and then asks for the mode again.
+/// Switches to WAL mode. SQLite returns `wal` before it commits the change, which can still fail,
+/// so this steps the statement to completion and then reads the mode back.
 pub(crate) fn enable_wal(db: &Connection) -> Result<(), OpenError> {
     let mut change = db.prepare("PRAGMA journal_mode = WAL")?;
     let mut rows = change.query([])?;
@@ -117,12 +124,12 @@ pub(crate) fn enable_wal(db: &Connection) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Makes an existing WAL durable by writing all its bytes again unchanged, before anything is read
-/// from it or added.
+/// Makes an existing WAL durable by rewriting it in place and fsyncing it. This must happen before
+/// SQLite reads or appends to it.
 ///
-/// If a writer died or its fsync failed, the operating system can show commits that it will never
-/// write to the disk, because Linux forgets pages whose fsync failed. At the next power failure
-/// they would be lost, with all later commits, even those whose own fsync succeeded.
+/// After a writer crashed or its fsync failed, the page cache can show commits that will never
+/// reach the disk, because Linux doesn't retry pages whose fsync failed. The next power failure
+/// would lose them along with all later commits, even those whose own fsync succeeded.
 fn rewrite_wal(log: &Path) -> Result<(), OpenError> {
     let mut wal_path = log.as_os_str().to_owned();
     wal_path.push("-wal");
@@ -141,10 +148,11 @@ fn rewrite_wal(log: &Path) -> Result<(), OpenError> {
     Ok(file.sync_all()?)
 }
 
-/// Opens a connection that can't write.
+/// Opens a read-only connection, and checks that the file is a log in the supported format.
 pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
     let db = open_read_only(path)?;
-    // Without this setting, SQLite compiles a statement again whenever its `LIMIT ?` gets a value.
+    // Without the query planner stability guarantee, SQLite recompiles a statement whenever its
+    // `LIMIT ?` is bound.
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     db.execute_batch(
         "PRAGMA query_only = ON; PRAGMA trusted_schema = OFF; PRAGMA cell_size_check = ON;",

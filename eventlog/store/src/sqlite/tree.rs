@@ -1,7 +1,9 @@
-//! The tables with the hashes of the log's Merkle tree, so that a proof needn't read all entries.
-//! `leaf_tiles` has the leaves, 256 in each row. `subtrees` has the hash over each 256 leaves, over
-//! each 256², and so on. Only what is full is stored, because it never changes. The leaves after it
-//! are computed from their entries.
+//! Stores the log's Merkle tree in SQLite, so that proofs don't have to read every entry.
+//!
+//! A *tile* is a run of up to 256 hashes at one level of the tree. `leaf_tiles` stores 256 leaf
+//! hashes per row. `subtrees` stores the root of every 256 leaves, of every 256² leaves, and so on.
+//! Only complete tiles and subtrees are stored, because they never change. The remaining leaves are
+//! hashed from their entries on demand.
 
 use rusqlite::{Connection, OptionalExtension, params};
 use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
@@ -16,7 +18,8 @@ const LEAVES: &str =
 const SUBTREES: &str = "SELECT hash FROM subtrees
   WHERE level = ?1 AND number >= ?2 AND number < ?3 ORDER BY number";
 
-/// Must be called in the transaction that stores the entries.
+/// Inserts newly completed tiles and subtrees. This must run in the transaction that stores their
+/// entries.
 pub(crate) fn store(
     db: &Connection,
     completed_hashes: &CompletedHashes,
@@ -35,7 +38,7 @@ pub(crate) fn store(
     Ok(())
 }
 
-/// The hashes of tiles in a log with `durable` entries.
+/// Returns the hashes of each tile, in a log whose last durable entry is at `durable`.
 pub(crate) fn tiles(
     db: &Connection,
     tiles: &[Tile],
@@ -69,7 +72,8 @@ fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>,
     }
 }
 
-/// The tree of an existing log, compared with the root in the head row.
+/// Rebuilds the in-memory tree of an existing log, and verifies it against `head` from the `head`
+/// row.
 pub(crate) fn reopen(db: &Connection, head: TreeHead) -> Result<Tree, ReadError> {
     let last_tile = db.query_row("SELECT max(number) FROM leaf_tiles", [], |row| row.get(0))?;
     let mut statement = db.prepare("SELECT level, max(number) FROM subtrees GROUP BY level")?;
@@ -97,7 +101,7 @@ mod tests {
     use crate::read::ReadError;
     use crate::sqlite::SqliteLog;
 
-    /// A closed log with `entries` entries, and its tree.
+    /// Creates and closes a log with `entries` entries, and returns its path and tree head.
     async fn log_of(entries: usize) -> (TempDir, PathBuf, TreeHead) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log.db");
@@ -109,7 +113,7 @@ mod tests {
         (directory, path, tree)
     }
 
-    /// Changes the file like an attacker with access to it.
+    /// Modifies the file directly, as an attacker with access to it could.
     fn tamper(path: &PathBuf, sql: &str) {
         let raw = Connection::open(path).unwrap();
         raw.execute_batch(
@@ -175,7 +179,7 @@ mod tests {
         }
     }
 
-    /// Corrupts tile 0, and keeps its original contents in a table.
+    /// Corrupts tile 0, saving its original contents in the table `kept`.
     fn tamper_tile(path: &PathBuf, byte: usize) {
         let raw = Connection::open(path).unwrap();
         raw.execute_batch(&format!(

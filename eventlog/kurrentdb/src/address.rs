@@ -1,5 +1,7 @@
-//! Parses the `kurrentdb://` URL of a log. A URL with a password is refused, and so is one that
-//! would send the password unencrypted.
+//! Parses the `kurrentdb://` URL that locates the event log, when the log is opened.
+//!
+//! The password must come from a file, so a URL that contains one is rejected. So is a URL that
+//! would send the password without TLS.
 
 use std::time::Duration;
 
@@ -8,13 +10,14 @@ use kurrentdb::ClientSettings;
 use strongroom_store::OpenError;
 
 const DEFAULT_STREAM: &str = "ledger";
-/// In bytes.
+/// The maximum length of a stream name, in bytes.
 const MAX_STREAM_NAME: usize = 64;
 
-/// Parameters that this program reads. The client library knows only the last one.
+/// The parameters that this crate handles itself. Only the last is also known to the client
+/// library.
 const OWN_PARAMETERS: [&str; 3] = ["stream", "retries", "defaultdeadline"];
-/// Parameters for the client library. It ignores unknown ones, so misspelt parameters must be found
-/// here.
+/// The parameters passed on to the client library. It silently ignores unknown ones, so
+/// misspellings must be caught here.
 const CLIENT_PARAMETERS: [&str; 10] = [
     "tls",
     "tlscafile",
@@ -28,15 +31,15 @@ const CLIENT_PARAMETERS: [&str; 10] = [
     "keepalivetimeout",
 ];
 
-/// Where a log is, and how long to wait for the server.
+/// A parsed log URL: the KurrentDB cluster, the stream, and the retry settings.
 pub(super) struct Address {
     pub(super) settings: ClientSettings,
-    /// The user's password comes from a file.
+    /// The user name. The password comes from a file.
     pub(super) user: Option<String>,
     pub(super) stream: String,
-    /// The time limit for one call.
+    /// The timeout of a single call.
     pub(super) deadline: Duration,
-    /// How often a call without a response is repeated.
+    /// How many times to retry a call that gets no response.
     pub(super) retries: u32,
 }
 
@@ -71,12 +74,12 @@ impl Address {
                 return Err(refused(&format!("the parameter {name} is not supported")));
             }
         }
-        // Without the user, because the client library would send it with an empty password.
+        // Omit the user, or the client library would send it with an empty password.
         let url_without_user =
             format!("{scheme}://{}?{}", hosts.trim_end_matches('/'), client_parameters.join("&"));
         address.settings =
             url_without_user.parse().map_err(|error: kurrentdb::ClientSettingsParseError| {
-                refused(&format!("the client library cannot read it: {error}"))
+                refused(&format!("the client library cannot parse it: {error}"))
             })?;
         if address.user.is_some() && !address.settings.is_secure_mode_enabled() {
             return Err(refused(
@@ -87,6 +90,7 @@ impl Address {
         Ok(address)
     }
 
+    /// Sets one of [`OWN_PARAMETERS`].
     fn set(&mut self, name: &str, value: &str) -> Result<(), OpenError> {
         let number =
             || {
@@ -99,11 +103,11 @@ impl Address {
             "retries" => self.retries = number()?,
             "defaultdeadline" => self.deadline = Duration::from_millis(number()?.into()),
             _ => {
-                // Names that begin with $ are reserved by the server.
+                // This excludes `$`, because KurrentDB reserves stream names that begin with it.
                 let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".:_-".contains(&byte);
                 if !(1..=MAX_STREAM_NAME).contains(&value.len()) || !value.bytes().all(allowed) {
                     return Err(refused(
-                        "stream must have 1 to 64 of the characters A-Z a-z 0-9 . : _ -",
+                        "stream must consist of 1 to 64 of the characters A-Z a-z 0-9 . : _ -",
                     ));
                 }
                 value.clone_into(&mut self.stream);

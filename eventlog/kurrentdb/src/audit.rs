@@ -1,5 +1,8 @@
-//! A KurrentDB log that is opened only for reading. An *outcome* is the response to a request with an idempotency key,
-//! stored for its repetitions.
+//! Read-only, unverified access to an event log on KurrentDB, for audits and for copying it to
+//! another backend.
+//!
+//! An *outcome* is the stored response to a request with an idempotency key, which is replayed if
+//! the request is retried.
 
 use strongroom_eventlog::{Head, Position, leaf_hash};
 use strongroom_store::{
@@ -11,14 +14,14 @@ use super::connection::{Connection, ReadFailure};
 use super::record;
 use super::refusals::Refusals;
 
-/// A log for auditors, who verify it themselves: opening it checks nothing.
+/// A read-only view of a KurrentDB log. It verifies nothing, because auditors do that themselves.
 pub struct KurrentAudit {
     connection: Connection,
 }
 
 impl KurrentAudit {
-    /// Reads the URL and the password file, which is the only option that is used. Connects when
-    /// something is read.
+    /// Parses the URL and reads the password file, the only option used. The connection is made on
+    /// the first read.
     pub fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         Ok(Self { connection: connect(url, options)? })
     }
@@ -38,6 +41,7 @@ impl KurrentAudit {
         })
     }
 
+    /// Returns up to `limit` raw entries after position `after`, or fewer if they are large.
     async fn page(&self, after: i64, limit: usize) -> Result<Vec<RawRow>, ReadError> {
         let after = u64::try_from(after).unwrap_or(0);
         let position = Position::new(after).unwrap_or(Position::LAST);
@@ -71,7 +75,8 @@ impl KurrentAudit {
         Ok(page)
     }
 
-    /// The responses that are stored with entries, and then those of refusals.
+    /// Returns the outcomes stored with the entries after `after`. When reading from the start,
+    /// those of refused requests follow.
     async fn outcomes_after(&self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
         let stream = &self.connection.address.stream;
         let mut outcomes = Vec::new();

@@ -1,5 +1,8 @@
-//! Calls the server. A call without a response is repeated unchanged, and success is reported only
-//! if the server confirmed it.
+//! The connection to the KurrentDB server: stream reads and appends, with timeouts, retries and
+//! reconnection.
+//!
+//! A call that gets no response is retried unchanged, and an append succeeds only if the server
+//! acknowledged it. A *revision* is the zero-based index of an event in its stream.
 
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
@@ -17,12 +20,13 @@ use super::address::Address;
 use super::record::Event;
 use super::refusals::tombstone;
 
-/// The pauses between attempts.
+/// The delay between retries.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(50))
     .with_max_delay(Duration::from_secs(5))
     .without_max_times();
 
+/// Why a stream could not be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ReadFailure {
     #[error("the server has no such stream")]
@@ -34,7 +38,8 @@ pub(super) enum ReadFailure {
 }
 
 impl ReadFailure {
-    /// The error if `stream` can't be read at `position`, although it should have entries.
+    /// Converts the failure to a [`ReadError`], for a `stream` that is expected to have an entry at
+    /// `position`.
     pub(super) fn at(self, stream: &str, position: Position) -> ReadError {
         match self {
             Self::NotFound => {
@@ -48,34 +53,34 @@ impl ReadFailure {
     }
 }
 
-/// Why an append was not made, or may not have been.
+/// Why an append failed, or why its result is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum AppendFailure {
-    /// Nothing was written, and the log can continue.
+    /// The append exceeds the server's size limit. Nothing was written, and the log can continue.
     #[error("{0}")]
     Refused(String),
-    /// The stream has another revision than expected.
+    /// The stream is not at the expected revision, so another writer has appended to it.
     #[error(
         "stream {stream} has {actual}, but {expected} was expected: another program wrote to it"
     )]
     Foreign { stream: String, expected: String, actual: String },
     #[error("stream {0} was deleted permanently (tombstone)")]
     Tombstone(String),
-    #[error("the server doesn't let this user write to stream {0}")]
+    #[error("the server denied this user write access to stream {0}")]
     Denied(String),
-    /// Nobody knows whether it was written.
+    /// The append may or may not have been written.
     #[error("{0}")]
     Unknown(String),
 }
 
-/// A server with a connection, which is opened again if it is lost.
+/// A lazily opened connection to the server, which is reopened after a failure.
 pub(super) struct Connection {
     pub(super) address: Address,
     login: Option<Authentication>,
     client: Mutex<Option<Client>>,
 }
 
-/// Reads the events of a stream, one after the other.
+/// Yields the events of one read in order, with a timeout for each.
 pub(super) struct EventReader {
     stream: ReadStream,
     deadline: Duration,
@@ -90,7 +95,7 @@ impl Connection {
             }
             (Some(user), None) => {
                 return Err(OpenError::Refused(format!(
-                    "the log's server needs the password of {user}: name a password file"
+                    "the log's server needs the password of {user}: configure a password file"
                 )));
             }
             (None, Some(_)) => {
@@ -105,6 +110,7 @@ impl Connection {
         Ok(Self { address, login, client: Mutex::new(None) })
     }
 
+    /// Returns the current client, creating one if necessary.
     fn client(&self) -> Result<Client, String> {
         let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(client) = &*client {
@@ -114,8 +120,8 @@ impl Connection {
         Ok(client.insert(made).clone())
     }
 
-    /// Some errors end the client library's connection for good, so the next call opens a new one.
-    /// After a change of leader the library reconnects by itself.
+    /// Drops the client so that the next call creates a new one, because some errors leave it
+    /// permanently broken. A leader change is exempt: the library handles that itself.
     fn disconnect_after(&self, error: &Error) {
         if !matches!(error, Error::NotLeaderException(_)) {
             self.disconnect();
@@ -126,14 +132,14 @@ impl Connection {
         *self.client.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Gives up the connection, and returns the reason.
+    /// Drops the client, and returns the error message for a timeout.
     fn disconnect_after_timeout(&self) -> String {
         self.disconnect();
         no_response(self.address.deadline)
     }
 
-    /// Starts to read at most `limit` events of a stream, in order. Tries again while there is no
-    /// response.
+    /// Starts reading up to `limit` events forward from revision `from`. Retries while the server
+    /// is unavailable.
     pub(super) async fn read(
         &self,
         stream: &str,
@@ -145,7 +151,7 @@ impl Connection {
         self.start_reading(stream, options).await
     }
 
-    /// The newest event. `None` if the stream has no events.
+    /// Returns the stream's latest event, or `None` if it has none.
     pub(super) async fn last(&self, stream: &str) -> Result<Option<RecordedEvent>, ReadFailure> {
         let options = ReadStreamOptions::default().position(StreamPosition::End).max_count(1);
         match self.start_reading(stream, options).await {
@@ -163,11 +169,11 @@ impl Connection {
         stream: &str,
         options: ReadStreamOptions,
     ) -> Result<EventReader, ReadFailure> {
-        // A replica that lags behind would make the log look truncated, so only the leader is asked.
+        // Read only from the leader, because a lagging replica would make the log look truncated.
         let options = self.with_login(options.requires_leader(true));
         let deadline = self.address.deadline;
         let mut reason = String::new();
-        // Fewer attempts than for an append, because a failed read doesn't stop the log.
+        // Retry less often than for an append, because a failed read doesn't stop the log.
         for (_, pause) in (0..=self.address.retries.min(3)).zip(BACKOFF.build()) {
             match self.client() {
                 Err(error) => reason = error,
@@ -197,11 +203,11 @@ impl Connection {
         }
     }
 
-    /// Appends all events after revision `last`, or none. `None` means that the stream doesn't
-    /// exist yet.
+    /// Atomically appends `events` after revision `last`, and returns the new last revision. `None`
+    /// means that the stream must not exist yet.
     ///
-    /// A call without a response is repeated. The server recognizes the events' ids, and gives the
-    /// same response as the first time.
+    /// A call that gets no response is retried. That is idempotent: the server recognizes the event
+    /// IDs and returns its original response.
     pub(super) async fn append(
         &self,
         stream: &str,
@@ -220,7 +226,7 @@ impl Connection {
             match self.try_append(stream, last, &options, events).await {
                 Ok(revision) => return Ok(revision),
                 Err(AppendFailure::Unknown(why)) => reason = why,
-                // After a call without a response, this refusal doesn't say whether the first call
+                // On a retry, a refusal doesn't reveal whether the earlier, unanswered call
                 // succeeded.
                 Err(AppendFailure::Refused(why)) if attempt > 0 => reason = why,
                 Err(definite) => return Err(definite),
@@ -234,8 +240,8 @@ impl Connection {
         )))
     }
 
-    /// Makes one attempt. After `Unknown`, the same events can be sent again. After any other failure, nothing was
-    /// written, or the stream isn't as this log left it.
+    /// Makes one append call. After `Unknown`, it is safe to resend the same events. Any other
+    /// failure means that nothing was written, or that another writer changed the stream.
     async fn try_append(
         &self,
         stream: &str,
@@ -283,10 +289,10 @@ impl Connection {
 }
 
 impl EventReader {
-    /// The next event. `None` at the end.
+    /// Returns the next event, or `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<RecordedEvent>, ReadFailure> {
         match timeout(self.deadline, self.stream.next()).await {
-            // Links are not followed. A link in a log is a foreign event.
+            // Link events are not resolved. The log never writes one, so verification rejects it.
             Ok(Ok(event)) => Ok(event.and_then(|event| event.event.or(event.link))),
             Ok(Err(error)) => Err(read_failure(&error)),
             Err(_) => Err(ReadFailure::Unavailable(no_response(self.deadline))),
@@ -304,7 +310,8 @@ fn read_failure(error: &Error) -> ReadFailure {
     ReadFailure::Unavailable(error.to_string())
 }
 
-/// The server's message for an append that exceeds its configured limit. Nothing was written then.
+/// Recognizes the server's error for an append above its configured size limit, in which case
+/// nothing was written.
 fn exceeds_limit(message: &str) -> bool {
     message.to_ascii_lowercase().contains("maximum append")
 }
@@ -313,14 +320,14 @@ fn no_response(deadline: Duration) -> String {
     format!("no response within {} ms", deadline.as_millis())
 }
 
-/// The client library is built with a second TLS provider, and would make it the default of the
-/// process. This makes `ring` the default first.
+/// Installs `ring` as the process's default TLS provider. Otherwise the client library would
+/// install the other provider that it is built with.
 fn use_ring() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         #[expect(deprecated, reason = "`ring` has no post-quantum key exchange")]
         let ring = Arc::new(rustls::crypto::ring::default_provider());
-        // Fails if the process already has a default, which then stays.
+        // Fails harmlessly if the process already has a default provider.
         let _ = rustls::crypto::CryptoProvider::install_default((*ring).clone());
     });
 }

@@ -1,9 +1,9 @@
-//! The hashes of all entries, and the places of all outcomes, so that the server needn't be asked. Contains only durable
-//! entries, and no payloads.
+//! The in-memory index of a KurrentDB log: every entry's hash and every outcome's location, so that
+//! these lookups need no server call. It covers only durable entries, and holds no payloads.
 //!
-//! An *outcome* is the response to a request with an idempotency key, stored for its repetitions. That of a refused
-//! request is in another stream than the log, because there is no entry. A *tile* has up to 256 neighboring hashes of
-//! a level of the Merkle tree.
+//! An *outcome* is the stored response to a request with an idempotency key, which is replayed on a
+//! retry. A refused request has no log entry, so its outcome is kept in a separate stream. A *tile*
+//! is a row of up to 256 adjacent hashes on one level of the Merkle tree.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,19 +14,21 @@ use strongroom_store::backend::{CompletedHashes, Subtree, TileSource, check_widt
 /// Where an outcome is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OutcomeLocation {
-    /// With its entry.
+    /// In the metadata of the entry at this position.
     Entry(Position),
-    /// At this revision of the stream of refusals.
+    /// At this revision of the refusals stream.
     Refusal(u64),
 }
 
-/// Built from the whole log when it is opened. Needs 32 bytes for each entry, and more for outcomes.
+/// The index, rebuilt from the whole log when it is opened. It takes 32 bytes per entry, plus the
+/// outcomes.
 #[derive(Default)]
 pub(super) struct Index {
+    /// The leaf hash of each entry, in log order.
     leaves: Vec<Digest>,
     /// The hashes of the Merkle tree's complete subtrees, by level and index.
     subtrees: BTreeMap<(u8, u64), Digest>,
-    /// By the hash of caller and idempotency key.
+    /// Keyed by the hash of the caller and the idempotency key.
     outcomes: HashMap<Digest, OutcomeLocation>,
 }
 
@@ -36,18 +38,19 @@ impl Index {
         self.leaves.get(index).copied()
     }
 
-    /// Adds the next entry.
+    /// Appends the leaf hash of the next entry.
     pub(super) fn add_leaf(&mut self, leaf: Digest) {
         self.leaves.push(leaf);
     }
 
-    /// Adds completed subtrees. The leaves are already here.
+    /// Adds newly completed subtrees. Leaf hashes are added separately, by [`Self::add_leaf`].
     pub(super) fn add_subtrees(&mut self, completed_hashes: &CompletedHashes) {
         for Subtree { level, index, hash } in &completed_hashes.subtrees {
             self.subtrees.insert((*level, *index), *hash);
         }
     }
 
+    /// Returns the hashes of a tile.
     pub(super) fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, ReadError> {
         let leaves = |first: u64, width| {
             let from = usize::try_from(first).unwrap_or(usize::MAX);
@@ -67,7 +70,7 @@ impl Index {
         check_width(tile, hashes)
     }
 
-    /// Adds an outcome. If there already is one, returns and keeps that one.
+    /// Records an outcome's location. If `name` already has one, keeps and returns that instead.
     pub(super) fn add_outcome(
         &mut self,
         name: Digest,

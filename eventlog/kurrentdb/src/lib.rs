@@ -1,20 +1,22 @@
-//! The log on KurrentDB (EventStoreDB), in one stream. Each append names the exact revision that it
-//! expects, and everything that is read is verified.
+//! The KurrentDB (formerly EventStoreDB) backend of Strongroom's event log.
 //!
-//! docs/decisions/0012-kurrentdb.md says how an append is made safe to repeat.
+//! All entries are in a single stream. Each append states the exact stream revision that it
+//! expects, so a concurrent writer is detected, and [`KurrentLog`] verifies everything that it
+//! reads. `docs/decisions/0012-kurrentdb.md` explains how appends are made idempotent.
 //!
 //! # Example
 //!
 //! ```no_run
-//! use strongroom_store::{AppendLog as _, Options, Position, ReadLog as _};
+//! use strongroom_store::{AppendLog as _, Position, ReadLog as _, StoreOptions};
 //! use strongroom_kurrentdb::KurrentLog;
 //! # use strongroom_store_testkit::append_after;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let log = KurrentLog::open("kurrentdb://127.0.0.1:2113?tls=false", &Options::default()).await?;
+//! let url = "kurrentdb://127.0.0.1:2113?tls=false";
+//! let log = KurrentLog::open(url, &StoreOptions::default()).await?;
 //! # let append = append_after(log.head(), &["an entry"]);
-//! // `append` has entries that follow `log.head()`.
+//! // `append` contains entries that follow `log.head()`.
 //! let appended = log.append(append).await?;
 //! println!("The log now ends with entry {}", appended.head.position);
 //! for record in log.read_from(Position::START, 100).await? {
@@ -26,8 +28,11 @@
 //!
 //! # Where to start
 //!
-//! - [`KurrentLog`]: the log, for a server. Its functions are those of [`AppendLog`] and [`ReadLog`].
-//! - [`KurrentAudit`]: the log, only for reading.
+//! - [`KurrentLog`]: the writable log for a Strongroom server, used through [`AppendLog`] and
+//!   [`ReadLog`].
+//! - [`KurrentAudit`]: read-only access for auditors.
+
+#![warn(missing_docs)]
 
 mod address;
 mod audit;
@@ -54,8 +59,10 @@ use reading::{Reading, Shared};
 use refusals::Refusals;
 use writer::StreamWriter;
 
-/// A log on a KurrentDB server, open for writing. Clones share the same log. Queued appends are
-/// still written after the last one was dropped.
+/// An event log on KurrentDB, open for writing.
+///
+/// Clones share the same log. Appends that are already queued are still written after the last
+/// clone is dropped.
 #[derive(Clone)]
 pub struct KurrentLog {
     queue: AppendQueue,
@@ -63,17 +70,23 @@ pub struct KurrentLog {
 }
 
 impl KurrentLog {
-    /// Opens the log at `url`, or creates it. Reads and verifies all of it. Must be called in a
-    /// tokio runtime, which then also writes.
+    /// Opens or creates the log at `url`, and reads and verifies all of it.
     ///
-    /// Uses the options `queue`, `batch` and `password_file`.
+    /// Must be called within a Tokio runtime, on which the writer task is spawned. Of `options`,
+    /// only `queue`, `batch` and `password_file` are used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the URL or credentials are unusable, the server is unavailable, the log is corrupt,
+    /// or the stream's metadata lets the server delete events.
     pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let connection = connect(url, options)?;
         let stream = connection.address.stream.clone();
         let mut refusals = Refusals::for_stream(&stream);
         check_metadata(&connection, &stream).await?;
         check_metadata(&connection, refusals.stream()).await?;
-        // This comes before the log is read, because after it no other server can store refusals.
+        // Fence the refusals stream before reading the log, so that no other Strongroom server can
+        // store refusals from here on.
         let earlier_refusals = refusals.open(&connection).await?;
         let rebuilt = Rebuilt::read(&connection).await?.with_refusals(&earlier_refusals)?;
         let Rebuilt { index, tree, chain } = rebuilt;

@@ -1,5 +1,8 @@
-//! Reads and verifies the whole log when it is opened. A stream from which the server may delete
-//! entries is refused. An *outcome* is the response to a request with an idempotency key, stored for its repetitions.
+//! Verifies the whole log when it is opened, and rebuilds the in-memory index, Merkle tree and hash
+//! chain.
+//!
+//! A stream whose metadata lets KurrentDB delete events is rejected. An *outcome* is the stored
+//! response to a request with an idempotency key, which is replayed on a retry.
 
 use strongroom_eventlog::{HashChain, ChainError, Position};
 use strongroom_store::{ReadError, backend::Tree};
@@ -9,17 +12,17 @@ use super::index::{Index, OutcomeLocation};
 use super::record;
 use super::refusals::StoredRefusal;
 
-/// With any of these in a stream's metadata, the server deletes events.
+/// The stream metadata keys that make the server delete events.
 const DELETES_EVENTS: [&str; 3] = ["$maxCount", "$maxAge", "$tb"];
 
-/// The parts of the log that are computed from its entries.
+/// The in-memory state derived from the log's entries.
 pub(super) struct Rebuilt {
     pub(super) index: Index,
     pub(super) tree: Tree,
     pub(super) chain: HashChain,
 }
 
-/// Refuses a stream that was deleted or truncated, or from which the server deletes events.
+/// Rejects a stream that was deleted or truncated, or that has a retention limit.
 pub(super) async fn check_metadata(connection: &Connection, stream: &str) -> Result<(), ReadError> {
     let corrupt = |reason: String| ReadError::corrupt(Position::START, reason);
     let event = match connection.last(&format!("$${stream}")).await {
@@ -28,12 +31,12 @@ pub(super) async fn check_metadata(connection: &Connection, stream: &str) -> Res
         Err(failure) => return Err(failure.at(stream, Position::START)),
     };
     let metadata: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(&event.data)
-        .map_err(|error| corrupt(format!("the metadata of {stream} cannot be read: {error}")))?;
+        .map_err(|error| corrupt(format!("the metadata of {stream} cannot be parsed: {error}")))?;
     match DELETES_EVENTS.iter().find(|name| metadata.contains_key(**name)) {
         None => Ok(()),
         Some(name) => Err(corrupt(format!(
-            "the metadata of stream {stream} has {name}, with which the server deletes entries: \
-             only an administrator can have set it, and deleted entries are lost"
+            "the metadata of stream {stream} has {name}, which makes the server delete entries: \
+            only an administrator can have set it, and deleted entries are lost"
         ))),
     }
 }
@@ -47,7 +50,8 @@ impl Rebuilt {
         loop {
             let before = rebuilt.chain.head();
             match rebuilt.read_rest(connection).await {
-                // Continue where the connection was lost, and give up if no more entries come.
+                // Resume where the connection was lost. Give up only once the retries are used up
+                // and an attempt makes no progress.
                 Err(ReadError::Unavailable { .. })
                     if rebuilt.chain.head() != before || retries_left > 0 =>
                 {
@@ -58,7 +62,7 @@ impl Rebuilt {
         }
     }
 
-    /// Reads the entries that are still missing.
+    /// Reads and verifies the entries after the current head.
     async fn read_rest(&mut self, connection: &Connection) -> Result<(), ReadError> {
         let stream = &connection.address.stream;
         let next = self.chain.head().position.get();
@@ -75,14 +79,15 @@ impl Rebuilt {
         }
     }
 
-    /// Succeeds if there is no stream because the log has no entries yet.
+    /// Treats a missing stream as an empty log if no entry has been read yet. Anything else is an
+    /// error.
     fn empty_or_error(&self, stream: &str, failure: ReadFailure) -> Result<(), ReadError> {
         let last = self.chain.head().position;
         let is_empty = failure == ReadFailure::NotFound && last == Position::START;
         if is_empty { Ok(()) } else { Err(failure.at(stream, last)) }
     }
 
-    /// Verifies the next entry, and adds it.
+    /// Verifies the next entry, and adds it to the chain, tree and index.
     fn add(&mut self, event: &kurrentdb::RecordedEvent) -> Result<(), ReadError> {
         let position = record::position(event.revision)?;
         let before = self.chain.head().position;
@@ -112,7 +117,8 @@ impl Rebuilt {
         Ok(())
     }
 
-    /// Adds the refusals. Each names the head at which it was decided, which this log must have.
+    /// Indexes the outcomes of refused requests. Each records the log head at which it was decided,
+    /// and this log must contain that head.
     pub(super) fn with_refusals(mut self, refusals: &[StoredRefusal]) -> Result<Self, ReadError> {
         for StoredRefusal { revision, name, decided_after } in refusals {
             if decided_after.position > Position::START
@@ -125,7 +131,7 @@ impl Rebuilt {
                 );
                 return Err(ReadError::corrupt(decided_after.position, reason));
             }
-            // Two servers wrote at the same time. The entry counts, because it is in the log.
+            // Two Strongroom servers wrote concurrently. The entry wins, because it is in the log.
             if let Some(OutcomeLocation::Entry(position)) =
                 self.index.add_outcome(*name, OutcomeLocation::Refusal(*revision))
             {

@@ -1,5 +1,8 @@
-//! Reads entries from the server, and compares each with its leaf, which this program has verified when it opened the
-//! log, or has written since.
+//! The [`ReadLog`] implementation for KurrentDB.
+//!
+//! Each entry fetched from the server is checked against its leaf hash in the in-memory index,
+//! which this process either verified when it opened the log or has written since. An *outcome* is
+//! the stored response to a request with an idempotency key.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
@@ -16,21 +19,22 @@ use super::index::{Index, OutcomeLocation};
 use super::record;
 use super::refusals::fetch;
 
-/// A page is requested at most so often if the connection is lost.
+/// The maximum number of attempts to read a page while the server is unavailable.
 const MAX_ATTEMPTS: usize = 3;
 
-/// The state that reading and writing share.
+/// The state shared by the readers and the writer task.
 pub(super) struct Shared {
     pub(super) connection: Connection,
-    /// The name of the stream with refusals.
+    /// The name of the stream that holds the outcomes of refused requests.
     pub(super) refusals_stream: String,
     pub(super) index: RwLock<Index>,
 }
 
-/// The part of the log that only reads. A subscription has a clone of it.
+/// The read half of the log. Each subscription holds a clone.
 #[derive(Clone)]
 pub(super) struct Reading {
     pub(super) shared: Arc<Shared>,
+    /// The latest durable head, published by the writer task.
     pub(super) heads: watch::Receiver<Head>,
 }
 
@@ -87,6 +91,7 @@ impl Shared {
         Ok(page)
     }
 
+    /// Decodes and verifies an event, and checks that it is the indexed entry for `expected`.
     fn record(&self, expected: Position, event: &RecordedEvent) -> Result<Record, ReadError> {
         let position = record::position(event.revision)?;
         if position != expected {
@@ -99,7 +104,7 @@ impl Shared {
         Ok(record)
     }
 
-    /// The stored response for an idempotency key.
+    /// Fetches and verifies the stored outcome for a caller's idempotency key, if there is one.
     pub(super) async fn stored(
         &self,
         caller: &str,
@@ -143,7 +148,8 @@ impl ReadLog for Reading {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
         Box::pin(async move {
-            // Entries that are durable now must be found. Later ones may be missing.
+            // Read only up to the durable head. Those entries must exist, whereas later ones may
+            // not.
             let durable = self.head().position.get();
             let from = from.max(Position::FIRST);
             let available = (durable + 1).saturating_sub(from.get());

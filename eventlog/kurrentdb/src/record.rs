@@ -1,8 +1,9 @@
-//! The format of an entry as an event of the server.
+//! The mapping between log entries and KurrentDB events.
 //!
-//! The event's type is the command's name, and its data is the payload. The custom metadata is the
-//! entry's line. If the request had an idempotency key, the outcome is a second line. The id comes
-//! from the SHA-256 of the custom metadata, so the same append always has the same ids.
+//! The event type is the command's name, and the event data is the payload. The custom metadata
+//! holds the encoded entry. If the request had an idempotency key, a second line holds its
+//! *outcome*: the response to replay on a retry. The event ID is derived from the SHA-256 of the
+//! custom metadata, so a retried append has the same IDs and the server deduplicates it.
 
 use std::borrow::Cow;
 
@@ -16,7 +17,7 @@ use strongroom_store::backend::Row;
 use strongroom_store::{Idempotency, ReadError, Record, StoredOutcome};
 use uuid::Uuid;
 
-/// An event to append. It is cheap to clone, because a call may be repeated.
+/// An event to append. Cheap to clone, because the call may be retried.
 #[derive(Debug, Clone)]
 pub(super) struct Event {
     pub(super) r#type: String,
@@ -24,7 +25,8 @@ pub(super) struct Event {
     pub(super) metadata: Bytes,
 }
 
-/// A stored response. It is stored with its entry, or for a refusal in a separate stream.
+/// The stored form of a response. It is kept with the request's entry or, if the request was
+/// refused, in a separate stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Outcome {
@@ -45,7 +47,8 @@ impl Outcome {
         }
     }
 
-    /// `position` is that of the entry with which the outcome was stored. `None` for a refusal.
+    /// Decodes the outcome. `position` is that of the entry it was stored with, or `None` for a
+    /// refusal.
     pub(super) fn stored(&self, position: Option<Position>) -> Result<StoredOutcome, String> {
         let outcome = STANDARD.decode(&self.response);
         let outcome = outcome.map_err(|error| format!("its outcome is not base64: {error}"))?;
@@ -60,10 +63,10 @@ impl Outcome {
         serde_json::to_vec(self).map_err(|error| error.to_string())
     }
 
-    /// Identifies the outcome of a caller's key.
+    /// Returns the index key for a caller's idempotency key.
     pub(super) fn name(caller: &str, key: &str) -> Digest {
         let mut name = Vec::with_capacity(caller.len() + key.len() + 8);
-        // The length comes first, so that different pairs never give the same bytes.
+        // The length prefix ensures that different pairs never produce the same bytes.
         name.extend_from_slice(&u64::try_from(caller.len()).unwrap_or(u64::MAX).to_be_bytes());
         name.extend_from_slice(caller.as_bytes());
         name.extend_from_slice(key.as_bytes());
@@ -72,7 +75,7 @@ impl Outcome {
 }
 
 impl Event {
-    /// `outcome` is given if the request had an idempotency key.
+    /// Builds the event for an entry. `outcome` is present if the request had an idempotency key.
     pub(super) fn from_row(row: &Row, outcome: Option<&Outcome>) -> Result<Self, String> {
         let r#type = command_name(&row.payload).into_owned();
         let mut metadata = row.entry.clone();
@@ -83,7 +86,7 @@ impl Event {
         Ok(Self { r#type, data: row.payload.clone().into(), metadata: metadata.into() })
     }
 
-    /// The same event always has the same id.
+    /// Returns the event ID, which is a deterministic function of the event's contents.
     pub(super) fn id(&self) -> Uuid {
         id(&self.metadata, &self.data)
     }
@@ -95,13 +98,13 @@ impl Event {
     }
 }
 
-/// The command's name, which is the first text in a payload.
+/// Returns the command's name, which is the first JSON string in a payload.
 fn command_name(payload: &[u8]) -> Cow<'_, str> {
     let name = payload.split(|byte| *byte == b'"').nth(1);
     String::from_utf8_lossy(name.unwrap_or_default())
 }
 
-/// An event without metadata gets its id from its data.
+/// Derives an event ID from the metadata, or from the data if there is no metadata.
 fn id(metadata: &[u8], data: &[u8]) -> Uuid {
     let hash = Digest::sha256(if metadata.is_empty() { data } else { metadata });
     let mut bytes = [0; 16];
@@ -109,7 +112,7 @@ fn id(metadata: &[u8], data: &[u8]) -> Uuid {
     Uuid::new_v8(bytes)
 }
 
-/// The line of the entry, and that of the outcome if there is one.
+/// Splits the custom metadata into the encoded entry and the optional outcome.
 pub(super) fn lines(event: &RecordedEvent) -> (&[u8], Option<&[u8]>) {
     let mut lines = event.custom_metadata.splitn(2, |byte| *byte == b'\n');
     (lines.next().unwrap_or_default(), lines.next())
@@ -122,12 +125,13 @@ pub(super) fn check_id(event: &RecordedEvent) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the event has id {}, but its contents give {expected}: it was changed, or another program \
-         wrote it",
+        "the event has id {}, but its contents hash to {expected}: it was changed, or another \
+        program wrote it",
         event.id
     ))
 }
 
+/// Decodes an event as the entry at `position`, and verifies its contents, ID and type.
 pub(super) fn record(position: Position, event: &RecordedEvent) -> Result<Record, ReadError> {
     let (entry, _) = lines(event);
     let record = Record::checked(position, entry.to_vec(), event.data.to_vec())?;
@@ -136,7 +140,7 @@ pub(super) fn record(position: Position, event: &RecordedEvent) -> Result<Record
     Ok(record)
 }
 
-/// Checks the event's type, which the server's own tools show.
+/// Checks that the event type matches the command, because KurrentDB's own tools display it.
 pub(super) fn check_type(position: Position, event: &RecordedEvent) -> Result<(), ReadError> {
     let command = command_name(&event.data);
     if event.event_type == command {
@@ -147,6 +151,7 @@ pub(super) fn check_type(position: Position, event: &RecordedEvent) -> Result<()
     Err(ReadError::corrupt(position, reason))
 }
 
+/// Parses the outcome stored with an entry, if there is one.
 pub(super) fn outcome(
     position: Position,
     event: &RecordedEvent,
@@ -156,7 +161,7 @@ pub(super) fn outcome(
     line.map(parse).transpose()
 }
 
-/// The position of an event's entry. Revision 0 is position 1.
+/// Converts a stream revision to a log position. Revision 0 is position 1.
 pub(super) fn position(revision: u64) -> Result<Position, ReadError> {
     let position = revision.checked_add(1).and_then(Position::new);
     position.ok_or_else(|| {

@@ -1,9 +1,13 @@
-//! A second stream beside the log, with the outcomes of refusals and a record of who opened the log. It doesn't affect
-//! the log's entries. An *outcome* is the response to a request with an idempotency key, stored for its repetitions. A
-//! refused request has one, but no entry with which it could be stored.
+//! The refusals stream: a second stream beside the log, which stores the outcomes of refused
+//! requests.
 //!
-//! A server that opens the log first reads this stream, then appends `opened`. Servers that opened
-//! the log earlier are then no longer at the stream's end, so they can't store refusals.
+//! An *outcome* is the stored response to a request with an idempotency key, which is replayed on a
+//! retry. It is normally stored with the request's entry, but a refused request has none. This
+//! stream has no effect on the log's entries.
+//!
+//! The stream also fences writers. A Strongroom server that opens the log reads the stream and then
+//! appends an `opened` event. Servers that opened the log earlier now expect a stale revision, so
+//! they can no longer store refusals.
 
 use serde::{Deserialize, Serialize};
 use strongroom_eventlog::{Digest, Head, Position};
@@ -13,13 +17,15 @@ use uuid::Uuid;
 use super::connection::{AppendFailure, Connection, ReadFailure};
 use super::record::{self, Event, Outcome};
 
-/// The types of the stream's events.
+// The stream's event types.
 const OUTCOME: &str = "outcome";
 const OPENED: &str = "opened";
-/// Attempts to open the log, in case other servers open it at the same moment.
+/// The maximum number of attempts to append `opened`, in case other servers open the log
+/// concurrently.
 const MAX_ATTEMPTS: usize = 5;
 
-/// A refusal, and the log's head when it was decided.
+/// The data of an `outcome` event: a refused request's outcome, and the log's head when it was
+/// decided.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Refusal {
@@ -27,21 +33,23 @@ struct Refusal {
     outcome: Outcome,
 }
 
-/// Notes that a server opened the log.
+/// The data of an `opened` event, which records that a server opened the log.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Opened {
     server: Uuid,
 }
 
+/// The location and identity of a refusal, for the in-memory index.
 pub(super) struct StoredRefusal {
     pub(super) revision: u64,
-    /// The hash of caller and idempotency key.
+    /// The hash of the caller and the idempotency key.
     pub(super) name: Digest,
     /// The log's head when the refusal was decided.
     pub(super) decided_after: Head,
 }
 
+/// This server's handle on the refusals stream.
 pub(super) struct Refusals {
     stream: String,
     /// The revision of the last event that this server read or wrote.
@@ -49,7 +57,7 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// The stream for the log in stream `ledger`.
+    /// Creates the handle for the log stored in `log_stream`.
     pub(super) fn for_stream(ledger: &str) -> Self {
         Self { stream: format!("{ledger}-refusals"), last: None }
     }
@@ -58,7 +66,7 @@ impl Refusals {
         &self.stream
     }
 
-    /// Reads everything, and prevents other servers from storing refusals.
+    /// Reads all stored refusals, then appends `opened` to fence off other servers.
     pub(super) async fn open(
         &mut self,
         connection: &Connection,
@@ -73,7 +81,7 @@ impl Refusals {
                     self.last = Some(last);
                     return Ok(refusals);
                 }
-                // Another server was faster. Read what it wrote.
+                // Another server appended first. Read its events and try again.
                 Err(AppendFailure::Foreign { .. }) => {}
                 Err(AppendFailure::Tombstone(stream)) => return Err(tombstone(&stream).into()),
                 Err(other) => return Err(OpenError::Unavailable(other.to_string())),
@@ -82,7 +90,7 @@ impl Refusals {
         Err(OpenError::Unavailable("other servers keep opening this log: stop them".to_owned()))
     }
 
-    /// Adds the refusals after `last`.
+    /// Reads and verifies the events after `self.last`, and adds their refusals to `refusals`.
     async fn read_new(
         &mut self,
         connection: &Connection,
@@ -121,7 +129,7 @@ impl Refusals {
         }
     }
 
-    /// Returns all stored refusals, without preventing others from writing.
+    /// Returns the outcomes of all stored refusals, without fencing off other servers.
     pub(super) async fn read_all(
         &mut self,
         connection: &Connection,
@@ -135,7 +143,8 @@ impl Refusals {
         Ok(outcomes)
     }
 
-    /// Succeeds if there is no stream because nobody has opened the log yet.
+    /// Treats a missing stream as empty if nothing has been read yet, since the log may never have
+    /// been opened. Anything else is an error.
     fn empty_or_error(&self, failure: ReadFailure, next: u64) -> Result<(), ReadError> {
         match failure {
             ReadFailure::NotFound if next == 0 => Ok(()),
@@ -149,7 +158,8 @@ impl Refusals {
         corrupt(&self.stream, revision, reason)
     }
 
-    /// Stores all refusals or none, and returns the revision of the first. `decided_after` is the log's head after their batch.
+    /// Atomically stores the refusals of `requests`, and returns the revision of the first.
+    /// `decided_after` is the log's head after their batch.
     pub(super) async fn store(
         &mut self,
         connection: &Connection,
@@ -167,7 +177,7 @@ impl Refusals {
     }
 }
 
-/// The response at `revision` of the stream, which must belong to this caller and key.
+/// Returns the outcome at `revision`, and checks that it belongs to this caller and key.
 pub(super) async fn fetch(
     connection: &Connection,
     stream: &str,
@@ -177,7 +187,7 @@ pub(super) async fn fetch(
 ) -> Result<StoredOutcome, ReadError> {
     let RawOutcome { idempotency, position } = read_outcome(connection, stream, revision).await?;
     if (idempotency.caller.as_str(), idempotency.key.as_str()) != (caller, key) {
-        let reason = "the outcome belongs to another key than when the log was opened";
+        let reason = "the outcome belongs to a different key than when the log was opened";
         return Err(corrupt(stream, revision, reason));
     }
     let request_sha256 = idempotency.request_sha256;
@@ -221,7 +231,7 @@ fn corrupt(stream: &str, revision: u64, reason: &str) -> ReadError {
     ReadError::corrupt(Position::START, format!("{stream} at revision {revision}: {reason}"))
 }
 
-/// The error for a stream that can't be read or written any more.
+/// Returns the error for a tombstoned stream, which can never be read or written again.
 pub(super) fn tombstone(stream: &str) -> ReadError {
     let reason = format!("an administrator deleted stream {stream} permanently (tombstone)");
     ReadError::corrupt(Position::START, reason)

@@ -1,8 +1,10 @@
-//! The only task that writes. An append gets a response after the server confirmed it. If nobody knows
-//! whether an append was stored, the log stops.
+//! The single task that writes to KurrentDB, committing queued appends in batches.
 //!
-//! An *outcome* is the response to a request with an idempotency key, stored for its repetitions. An append without
-//! entries has only the outcome of a request that was refused.
+//! An append is acknowledged only after the server has confirmed it. If it is unknown whether a
+//! write was stored, the log fails closed and accepts no further appends.
+//!
+//! An *outcome* is the stored response to a request with an idempotency key, which is replayed on a
+//! retry. An append without entries carries only the outcome of a refused request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,19 +19,23 @@ use super::reading::Shared;
 use super::record::{Event, Outcome};
 use super::refusals::Refusals;
 
-/// Several requests share an append up to this size. By default servers accept appends of 1 MiB.
+/// The size up to which several requests are batched into one call. KurrentDB's default limit is 1
+/// MiB.
 const MAX_BATCH_BYTES: usize = 800 * 1024;
-/// A longer request is refused. Servers can't be configured to accept more than 16 MiB.
+/// The size above which a single request is rejected. KurrentDB can't be configured to accept more
+/// than 16 MiB.
 const MAX_APPEND_BYTES: usize = 15 * 1024 * 1024;
-/// The server and this crate add at most about so many bytes to a payload.
+/// An approximate upper bound on what the server and this crate add to each payload.
 const EVENT_OVERHEAD_BYTES: usize = 2 * 1024;
 
+/// The state of the writer task.
 pub(super) struct StreamWriter {
     pub(super) shared: Arc<Shared>,
     pub(super) refusals: Refusals,
 }
 
-/// Refuses an append that no server accepts in one call, because several calls are not atomic.
+/// Rejects an append that no server could accept in one call. It can't be split, because several
+/// calls would not be atomic.
 pub(super) fn check_size(checked: &CheckedAppend) -> Result<(), AppendError> {
     let bytes = approximate_bytes(checked);
     if bytes <= MAX_APPEND_BYTES {
@@ -44,7 +50,7 @@ pub(super) fn check_size(checked: &CheckedAppend) -> Result<(), AppendError> {
 fn approximate_bytes(checked: &CheckedAppend) -> usize {
     let entries: usize =
         checked.rows.iter().map(|row| row.payload.len() + EVENT_OVERHEAD_BYTES).sum();
-    // The response is stored as base64.
+    // The outcome is stored in base64.
     let response = checked.idempotency.as_ref();
     entries + response.map_or(0, |key| key.outcome.len() / 3 * 4 + EVENT_OVERHEAD_BYTES)
 }
@@ -59,7 +65,7 @@ impl StreamWriter {
         }
     }
 
-    /// Stores the queued appends. After an error the log must stop for good.
+    /// Stores one batch of queued appends. After an error, the log must stop permanently.
     async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), String> {
         sequencer.take_queued(MAX_BATCH_BYTES, approximate_bytes);
         let known_outcomes = self.outcomes(sequencer.keys()).await;
@@ -74,20 +80,20 @@ impl StreamWriter {
         match self.store_entries(&batch).await {
             Ok(()) => {}
             Err(AppendFailure::Refused(reason)) => {
-                let advice = "docs/operate/backends.md says how to raise MaxAppendSize";
+                let advice = "see docs/operate/backends.md for how to raise MaxAppendSize";
                 sequencer.refuse(&format!("{reason}; {advice}"));
                 return Ok(());
             }
             Err(failure) => return Err(failure.to_string()),
         }
-        // After a crash here the events are durable, but the refusals are not, and no caller knows of them. If they ask
-        // again, these requests are decided again.
+        // A crash here leaves the entries durable but not the refusals. No caller has seen those
+        // yet, so a retried request is simply decided again.
         self.store_refusals(&batch).await.map_err(|failure| failure.to_string())?;
         sequencer.confirm(batch);
         Ok(())
     }
 
-    /// Looks up the stored responses for these requests.
+    /// Looks up the outcomes already stored for these requests.
     async fn outcomes(&self, requests: Vec<&Idempotency>) -> Result<OutcomesByKey, ReadError> {
         let mut known_outcomes = OutcomesByKey::new();
         for request in requests {
@@ -114,7 +120,8 @@ impl StreamWriter {
         let connection = &self.shared.connection;
         let last = batch.before.position.previous().map(Position::get);
         connection.append(&connection.address.stream, last, &events).await?;
-        // The index comes before the new head, because readers look up the leaf of every entry up to the head.
+        // Update the index before the new head is published, because readers look up the leaf hash
+        // of every entry up to the head.
         let mut index = self.shared.index_mut();
         for row in &batch.rows {
             index.add_leaf(row.head.leaf);

@@ -1,4 +1,8 @@
-//! How a program's configuration names the key for its files, and the token or Vault that holds it.
+//! The `[sealing]` and `[hsm]` configuration tables, shared by the signer and the compliance
+//! server.
+//!
+//! *Sealing* is the encryption of a service's files at rest. The key comes from a passphrase, an
+//! HSM or Vault. [`crate::KeyStores`] opens what these tables describe.
 
 use std::{
     num::{NonZeroU64, NonZeroUsize},
@@ -8,18 +12,19 @@ use std::{
 use serde::Deserialize;
 use strongroom_secrets::{SecretFileError, read_new_passphrase};
 
-/// The key that encrypts a program's files.
+/// The `[sealing]` table: which key encrypts a service's files at rest.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "SealingTable")]
 pub enum Sealing {
-    /// A file with a passphrase, mode 0600.
+    /// The path of a passphrase file, with mode 0600 (`passphrase_file`).
     Passphrase(PathBuf),
-    /// The label of an AES-256 key in the token.
+    /// The label of an AES-256 key in the HSM (`hsm_key`).
     Hsm(String),
-    /// The name of a key in Vault's transit engine.
+    /// The name of a key in Vault's transit engine (`vault_key`).
     Vault(String),
 }
 
+/// The raw form of [`Sealing`], in which exactly one field must be set.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SealingTable {
@@ -38,8 +43,8 @@ impl TryFrom<SealingTable> for Sealing {
             (None, None, Some(name)) => Self::Vault(name),
             _ => {
                 return Err("[sealing] needs exactly one of passphrase_file, hsm_key and \
-                            vault_key. To change a signer's from one to another, use \
-                            `strongroom-signer reseal`");
+                vault_key. To switch a signer from one to another, use \
+                `strongroom-signer reseal`");
             }
         };
         match &sealing {
@@ -53,7 +58,8 @@ impl TryFrom<SealingTable> for Sealing {
 }
 
 impl Sealing {
-    /// Refuses a passphrase that shouldn't be chosen. Call it before files are encrypted with this key.
+    /// Checks that a passphrase is acceptable for new files. Call this before encrypting with the
+    /// key for the first time. HSM and Vault keys always pass.
     pub fn check_new(&self) -> Result<(), SecretFileError> {
         if let Self::Passphrase(file) = self {
             read_new_passphrase(file)?;
@@ -62,31 +68,35 @@ impl Sealing {
     }
 }
 
-/// Whether the name can be a label, and a part of a path in Vault.
+/// Returns `true` if `name` is usable both as an HSM label and as a Vault path segment.
 fn is_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     !name.is_empty() && name.len() <= 64 && name.bytes().all(is_allowed)
 }
 
+/// The `[hsm]` table: how to reach a PKCS#11 token and log in to it.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HsmConfig {
-    /// The vendor's PKCS#11 library.
+    /// The path of the vendor's PKCS#11 library.
     pub module: PathBuf,
+    /// The label of the token to use.
     pub label: String,
-    /// Needed if several tokens have the same label.
+    /// The token's serial number. Required only if several tokens have the same label.
     pub serial: Option<String>,
-    /// File with the user PIN, mode 0600.
+    /// The file that holds the user PIN, with mode 0600.
     pub pin_file: PathBuf,
-    /// How many sessions are used at the same time.
+    /// The maximum number of concurrent PKCS#11 sessions for calls. Defaults to 4.
     #[serde(default = "default_sessions")]
     pub sessions: NonZeroUsize,
-    /// How long a call of the token may take, in seconds. In a signer it must be shorter than the
-    /// server waits for the signer.
+    /// The timeout of each HSM call, in seconds. Defaults to 3.
+    ///
+    /// On a signer it must be shorter than the server's timeout for that signer.
     #[serde(default = "default_timeout")]
     pub timeout_s: NonZeroU64,
-    /// How often idle sessions are used, in seconds. Must be shorter than the time after which a
-    /// firewall forgets an idle connection to a network HSM.
+    /// The interval between keep-alive calls on idle sessions, in seconds. Defaults to 30.
+    ///
+    /// It must be shorter than the idle timeout of any firewall in front of a network HSM.
     #[serde(default = "default_keep_alive")]
     pub keep_alive_s: NonZeroU64,
 }

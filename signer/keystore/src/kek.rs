@@ -1,7 +1,9 @@
-//! Key-encryption keys outside of a program's files: AES-256 keys in a token, or keys of Vault's
-//! transit engine. [`HsmKek`] and [`VaultKek`] never create one, because old files don't open with
-//! a new key. [`HsmKeys`] and [`VaultKeys`] create and destroy them, for the compliance server, which
-//! makes old backups unreadable in this way.
+//! Key-encryption keys (KEKs) that are held externally: AES-256 keys in an HSM, or keys in Vault's
+//! transit engine. They wrap the keys that encrypt a service's files.
+//!
+//! [`HsmKek`] and [`VaultKek`] never create a missing KEK, because a new one couldn't decrypt the
+//! existing files. [`HsmKeys`] and [`VaultKeys`] do create and destroy KEKs, which the compliance
+//! server uses to make old backups unreadable (crypto-shredding).
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,7 +13,7 @@ use strongroom_vault::{Vault, VaultError};
 
 use crate::pkcs11::{HsmError, TimedHsm, WrappingKey};
 
-/// A wrapping key in the token. It is searched by its label at the first use.
+/// A key-encryption key in an HSM. It is looked up by its label on first use.
 pub struct HsmKek {
     hsm: TimedHsm,
     label: String,
@@ -19,7 +21,7 @@ pub struct HsmKek {
 }
 
 impl HsmKek {
-    /// Doesn't use the token yet, because it may be unavailable.
+    /// Refers to the key with this label, without contacting the HSM, which may be unavailable.
     pub fn new(hsm: TimedHsm, label: String) -> Self {
         Self { hsm, label, wrapping_key: OnceLock::new() }
     }
@@ -44,7 +46,7 @@ impl KeyEncryption for HsmKek {
     }
 
     fn describe(&self) -> String {
-        format!("the AES key \"{}\" in the token \"{}\"", self.label, self.hsm.label())
+        format!("the AES key \"{}\" in the HSM \"{}\"", self.label, self.hsm.label())
     }
 
     fn wrap(&self, purpose: &[u8], key: &Secret) -> Result<Vec<u8>, WrapError> {
@@ -62,20 +64,21 @@ impl KeyEncryption for HsmKek {
     }
 }
 
+/// A key-encryption key in Vault's transit engine.
 pub struct VaultKek {
     vault: Arc<Vault>,
     name: String,
-    /// Set once Vault has said that it never exports the key.
+    /// Set once Vault has confirmed that the key is not exportable.
     checked: OnceLock<()>,
 }
 
 impl VaultKek {
-    /// Doesn't use Vault yet, because it may be unavailable.
+    /// Refers to the key with this name, without contacting Vault, which may be unavailable.
     pub fn new(vault: Arc<Vault>, name: String) -> Self {
         Self { vault, name, checked: OnceLock::new() }
     }
 
-    /// Checks once that Vault never exports the key.
+    /// Checks that the key is not exportable. Success is cached.
     fn check(&self) -> Result<(), VaultError> {
         if self.checked.get().is_none() {
             self.vault.check_wrapping_key(&self.name)?;
@@ -114,7 +117,7 @@ impl KeyEncryption for VaultKek {
     }
 }
 
-/// Keys in the token whose labels begin with `prefix`.
+/// Disposable KEKs in an HSM, labeled `<prefix>-<name>`.
 pub(crate) struct HsmKeys {
     pub(crate) hsm: TimedHsm,
     pub(crate) prefix: String,
@@ -143,7 +146,7 @@ impl DisposableKeys for HsmKeys {
     }
 }
 
-/// Keys in Vault whose names begin with `prefix`.
+/// Disposable KEKs in Vault, named `<prefix>-<name>`.
 pub(crate) struct VaultKeys {
     pub(crate) vault: Arc<Vault>,
     pub(crate) prefix: String,
@@ -173,7 +176,7 @@ fn full_name(prefix: &str, name: &str) -> String {
     format!("{prefix}-{name}")
 }
 
-/// Eight bytes that distinguish keys by their names.
+/// Derives a short, non-secret identifier for a KEK from the parts of its name.
 fn name_id(parts: &[&[u8]]) -> [u8; 8] {
     let mut hash = Sha256::new();
     for part in parts {
@@ -190,7 +193,8 @@ impl From<HsmError> for WrapError {
         if matches!(error, Unopened { .. } | SealedByOther { .. } | KeyUnfit { .. }) {
             return Self::Refused(error.to_string());
         }
-        // An operator can repair the token while the program runs.
+        // Anything else is retryable, because an operator can repair the HSM while the service
+        // runs.
         Self::Unavailable(error.to_string())
     }
 }

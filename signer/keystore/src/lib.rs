@@ -1,9 +1,11 @@
-//! Keys that a PKCS#11 token or Vault holds, and that never leave it. Signers keep transaction keys
-//! there. They and the compliance server encrypt their files with such keys.
+//! Non-exportable keys in an HSM (through PKCS#11) or in Vault.
+//!
+//! Signers keep transaction signing keys there. Signers and the compliance server also use such
+//! keys for *sealing*: encrypting their files at rest.
 //!
 //! # Example
 //!
-//! The key that encrypts a program's files is in Vault, which an agent on this host reaches:
+//! Select a sealing key in Vault, reached through an agent on this host:
 //!
 //! ```
 //! use std::path::Path;
@@ -17,7 +19,7 @@
 //!     namespace: None,
 //!     timeout: std::time::Duration::from_secs(3),
 //! };
-//! // Connects only when a key is used.
+//! // Connects only when a key is first used.
 //! let stores = KeyStores::open(Path::new("data"), None, Some(&vault))?;
 //! let key = stores.source(&Sealing::Vault("signer-1".to_owned()))?;
 //! assert_eq!(key.describe(), r#"the key "signer-1" of Vault at http://127.0.0.1:8200"#);
@@ -28,10 +30,12 @@
 //!
 //! # Where to start
 //!
-//! - [`KeyStores`]: opens the token and the Vault that the configuration names.
-//! - [`Sealing`], [`HsmConfig`] and [`VaultConfig`]: that configuration.
-//! - [`pkcs11`]: transaction keys in a token.
-//! - [`HsmKek`] and [`VaultKek`]: keys that encrypt other keys.
+//! - [`KeyStores`]: opens the configured HSM and Vault.
+//! - [`Sealing`], [`HsmConfig`] and [`VaultConfig`]: their configuration.
+//! - [`pkcs11`]: generates and signs with transaction keys in an HSM.
+//! - [`HsmKek`] and [`VaultKek`]: key-encryption keys.
+
+#![warn(missing_docs)]
 
 mod config;
 mod kek;

@@ -1,4 +1,5 @@
-//! Opens the token and the Vault that a program's configuration names.
+//! Opens a service's configured HSM and Vault at startup, and resolves its *sealing* key: the key
+//! that encrypts its files at rest.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -14,28 +15,37 @@ use crate::{
     pkcs11::{HsmError, HsmToken, TimedHsm},
 };
 
+/// The reason why a key store or a sealing key could not be opened.
 #[derive(Debug, Error)]
 pub enum KeyStoresError {
+    /// The passphrase file could not be read.
     #[error(transparent)]
     Passphrase(#[from] SecretFileError),
+    /// The HSM's library or PIN could not be loaded.
     #[error(transparent)]
     Hsm(#[from] HsmError),
+    /// The Vault client could not be created.
     #[error(transparent)]
     Vault(#[from] VaultError),
-    #[error("[sealing] names a key in {0}, but the configuration doesn't say where that is")]
+    /// `[sealing]` refers to an HSM or Vault that is not configured.
+    #[error("[sealing] names a key in {0}, but none is configured")]
     Nowhere(&'static str),
 }
 
-/// The token and the Vault that hold keys for this program.
+/// The HSM and the Vault that hold a service's keys.
 #[derive(Clone, Default)]
 pub struct KeyStores {
+    /// The HSM, if one is configured.
     pub hsm: Option<TimedHsm>,
+    /// The Vault client, if one is configured.
     pub vault: Option<Arc<Vault>>,
 }
 
 impl KeyStores {
-    /// `data` is the program's directory. An unavailable token or Vault is not an error here, because
-    /// each use tries again.
+    /// Opens the configured stores. `data` is the service's data directory, where a refused HSM PIN
+    /// is recorded.
+    ///
+    /// An unreachable HSM or Vault is not an error here, because each use retries.
     pub fn open(
         data: &Path,
         hsm: Option<&HsmConfig>,
@@ -46,12 +56,12 @@ impl KeyStores {
         Ok(Self { hsm, vault })
     }
 
-    /// The key that encrypts this program's files.
+    /// Resolves `sealing` to the key that encrypts the service's files.
     pub fn source(&self, sealing: &Sealing) -> Result<KeySource, KeyStoresError> {
         Ok(match sealing {
             Sealing::Passphrase(file) => KeySource::Passphrase(Arc::new(read_secret(file)?)),
             Sealing::Hsm(label) => {
-                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("an HSM"))?;
                 KeySource::External(Arc::new(HsmKek::new(hsm, label.clone())))
             }
             Sealing::Vault(name) => {
@@ -61,13 +71,16 @@ impl KeyStores {
         })
     }
 
-    /// Keys that the program creates itself, and destroys to make what they encrypted unreadable.
-    /// With a passphrase nothing can be destroyed. The name in `sealing` begins their names.
+    /// Returns a factory for keys that the service creates, and later destroys to make what they
+    /// encrypted unreadable (crypto-shredding).
+    ///
+    /// The key name in `sealing` is the prefix of their names. With a passphrase, keys can't be
+    /// destroyed.
     pub fn disposable(&self, sealing: &Sealing) -> Result<Arc<dyn DisposableKeys>, KeyStoresError> {
         Ok(match sealing {
             Sealing::Passphrase(file) => Arc::new(WrappingPassphrase::new(read_secret(file)?)),
             Sealing::Hsm(label) => {
-                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("an HSM"))?;
                 Arc::new(HsmKeys { hsm, prefix: label.clone() })
             }
             Sealing::Vault(name) => {
@@ -83,9 +96,9 @@ fn open_hsm(data: &Path, config: &HsmConfig) -> Result<TimedHsm, KeyStoresError>
     let timeout = Duration::from_secs(config.timeout_s.get());
     let keep_alive = Duration::from_secs(config.keep_alive_s.get());
     let hsm = TimedHsm::new(hsm, timeout, keep_alive);
-    // Only logged: a signer whose token's library hangs can still be a witness.
+    // Not fatal: a signer whose HSM library hangs can still cosign log checkpoints as a witness.
     if let Err(problem) = hsm.run(HsmToken::probe) {
-        tracing::error!(%problem, "the token can't be used yet");
+        tracing::error!(%problem, "the HSM can't be used yet");
     }
     Ok(hsm)
 }

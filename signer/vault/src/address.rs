@@ -1,5 +1,5 @@
-//! The address of a Vault server. An address over which the token would travel unencrypted is
-//! refused.
+//! Parses the `address` of the `[vault]` configuration, rejecting any that would send the Vault
+//! token over the network unencrypted.
 
 use std::{
     net::IpAddr,
@@ -11,28 +11,34 @@ use serde::Deserialize;
 use thiserror::Error;
 use ureq::http::Uri;
 
+/// How to reach Vault, parsed from an `https://`, loopback `http://` or `unix:` address.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub enum Address {
-    /// Its certificate is checked against the configured authorities.
+    /// `https://host:port`. The certificate is verified against the configured CAs.
     Tls(Uri),
     /// `http://127.0.0.1:port` or `http://[::1]:port`: a Vault Agent or Proxy on this host.
     Loopback(Uri),
+    /// `unix:/absolute/path`: a Unix socket on this host.
     Socket(PathBuf),
 }
 
+/// Why a Vault address was rejected. Each variant holds the address.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AddressError {
+    /// The address isn't a supported URL or an absolute socket path.
     #[error(
         "{0:?} is not a Vault address: write https://host:port, http://127.0.0.1:port (an agent on \
          this host), or unix:/path/of/its/socket"
     )]
     Malformed(String),
+    /// The address uses `http://` with a host that isn't a loopback IP address.
     #[error(
         "the Vault address {0:?} would send the token in clear: write https://, or 127.0.0.1 for an \
          agent on this host"
     )]
     Unencrypted(String),
+    /// The URL has a path, query, fragment or user name.
     #[error(
         "the Vault address {0:?} contains a path, a query or a user name: write only https://host:port"
     )]
@@ -58,12 +64,12 @@ impl FromStr for Address {
         if url.path() != "/" || text.contains(['?', '#', '@']) {
             return Err(AddressError::NotOnlyHost(text.to_owned()));
         }
-        // The library would connect to the default port in place of one that it can't read.
+        // `ureq` would silently fall back to the default port if it can't parse this one.
         let has_bad_port = authority.port().is_none() && authority.as_str() != authority.host();
         if has_bad_port || authority.host().is_empty() {
             return Err(malformed());
         }
-        // A name can lead to another host, even `localhost`.
+        // Require an IP literal: any name, even `localhost`, could resolve to another host.
         let ip_address = authority.host().trim_matches(['[', ']']).parse::<IpAddr>();
         match scheme {
             "https" => Ok(Self::Tls(url)),
@@ -83,7 +89,7 @@ impl TryFrom<String> for Address {
 }
 
 impl Address {
-    /// The base URL of requests. Over a socket, the host's name has no meaning.
+    /// Returns the base URL for requests. For a socket, the host name is a placeholder.
     pub(crate) fn base(&self) -> String {
         match self {
             Self::Tls(url) | Self::Loopback(url) => {
@@ -93,7 +99,7 @@ impl Address {
         }
     }
 
-    /// The address as the configuration spells it, for messages.
+    /// Returns the address in configuration syntax, for error messages.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Tls(_) | Self::Loopback(_) => self.base(),

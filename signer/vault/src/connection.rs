@@ -1,4 +1,5 @@
-//! Sends requests to one Vault server.
+//! The Vault client's configuration and HTTP layer. `transit.rs` builds the key operations on top
+//! of it.
 
 use std::{
     num::NonZeroU64,
@@ -27,34 +28,35 @@ use crate::{
     socket::{NoResolver, SocketConnector},
 };
 
-// At the level `trace`, `ureq` logs the bytes of requests and responses, with the token and data keys. A feature of
-// `log` removes that level from the program, so that no setting can turn it on.
+// At `trace` level, `ureq` logs raw requests and responses, including the Vault token and data
+// keys. A feature of `log` compiles that level out, so that no runtime setting can enable it.
 const _: () = assert!(
     !matches!(log::STATIC_MAX_LEVEL, log::LevelFilter::Trace),
     "the crate `log` needs its feature `max_level_debug`, and no `release_max_level_trace`"
 );
 
-/// Vault's responses have a few kilobytes, so this only protects the memory from a hostile server.
+/// Caps the memory that a hostile server can consume. Vault's real responses are a few kilobytes.
 pub(crate) const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// All characters but the unreserved ones of RFC 3986, section 2.3.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A Vault or OpenBao server, or an agent on this host: the table `[vault]` of a configuration.
+/// The `[vault]` configuration table: a Vault or OpenBao server, or an agent on this host.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VaultConfig {
+    /// Where the server or agent listens.
     pub address: Address,
-    /// PEM file with the certificate authorities. Required for `https`, not allowed otherwise.
+    /// A PEM file with the CA certificates to trust. Required for `https`, and rejected otherwise.
     pub ca_certificate: Option<PathBuf>,
-    /// File with the token, mode 0600. `None` if an agent adds the token.
+    /// A file with mode 0600 that holds the Vault token. `None` if an agent adds the token.
     pub token_file: Option<PathBuf>,
-    /// The path at which the transit engine is mounted.
+    /// The path at which the transit engine is mounted. Defaults to `transit`.
     #[serde(default = "default_mount")]
     pub mount: String,
-    /// Only Vault Enterprise and OpenBao have namespaces.
+    /// The namespace, which only Vault Enterprise and OpenBao support.
     pub namespace: Option<String>,
-    /// The time limit for one request.
+    /// The timeout for one request, configured in seconds as `timeout_s`. Defaults to 3 seconds.
     #[serde(rename = "timeout_s", default = "default_timeout", deserialize_with = "seconds")]
     pub timeout: Duration,
 }
@@ -71,13 +73,15 @@ fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Er
     Ok(Duration::from_secs(NonZeroU64::deserialize(deserializer)?.get()))
 }
 
+/// A blocking client for one Vault transit engine. Each request uses a new connection.
 pub struct Vault {
     settings: VaultConfig,
     client: Agent,
 }
 
 impl Vault {
-    /// Reads the certificate authorities. Doesn't connect, because Vault may be unavailable.
+    /// Creates a client and loads the CA certificates. Doesn't connect, because Vault may be
+    /// unavailable.
     pub fn new(settings: VaultConfig) -> Result<Self, VaultError> {
         #[expect(deprecated, reason = "`ring` has no post-quantum key exchange (decision 0033)")]
         let tls = TlsConfig::builder()
@@ -90,10 +94,9 @@ impl Vault {
             .max_redirects(0)
             .proxy(None)
             .timeout_global(Some(settings.timeout))
-            // The body of a refusal has Vault's reasons.
+            // Error responses carry Vault's reasons in the body.
             .http_status_as_error(false)
-            // The buffers of an idle connection would keep the token and the last response in
-            // memory.
+            // An idle connection's buffers would keep the token and the last response in memory.
             .max_idle_connections(0)
             .build();
         let client = match &settings.address {
@@ -108,17 +111,20 @@ impl Vault {
         Ok(Self { settings, client })
     }
 
-    /// The address for messages.
+    /// Returns the address, formatted for error messages.
     pub fn address(&self) -> String {
         self.settings.address.describe()
     }
 
+    /// Returns the path at which the transit engine is mounted.
     pub fn mount(&self) -> &str {
         &self.settings.mount
     }
 
-    /// Sends one request to the transit engine, and returns Vault's response. `key` is the Vault key that errors
-    /// name. The token's file is read again for each request, because an agent may replace it.
+    /// Sends a request to the transit engine and decodes the `data` field of the response.
+    ///
+    /// `key` is the Vault key to name in errors. The token file is reread for every request,
+    /// because an agent may replace it.
     pub(crate) fn ask<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -128,13 +134,13 @@ impl Vault {
     ) -> Result<T, VaultError> {
         let response = self.send(method, path, key, body)?;
         let response = serde_json::from_slice::<VaultResponse<T>>(&response);
-        // The library's error may contain secrets, so it isn't passed on.
+        // The parse error may quote secrets, so it is discarded.
         let response =
             response.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
         Ok(response?.data)
     }
 
-    /// Like [`Vault::ask`], but returns the whole response, which is empty for some requests.
+    /// Like [`Vault::call`], but returns the raw response body, which is empty for some requests.
     pub(crate) fn send(
         &self,
         method: Method,
@@ -145,7 +151,8 @@ impl Vault {
         let mut request = Request::builder()
             .method(method)
             .uri(self.url(path))
-            // Agents may require this header, because a browser that was tricked can't send it.
+            // Agents may require this header to prevent request forgery: a tricked browser can't
+            // send it.
             .header("X-Vault-Request", "true");
         if let Some(token) = self.token()? {
             request = request.header("X-Vault-Token", token.expose());
@@ -163,7 +170,7 @@ impl Vault {
         }
     }
 
-    /// Returns the status and the body of the response.
+    /// Performs the HTTP request, and returns the response's status and body.
     fn exchange(
         &self,
         request: request::Builder,
@@ -180,7 +187,8 @@ impl Vault {
         Ok((response.status().as_u16(), body))
     }
 
-    /// Each part of `path` is escaped, and `..` is left out, so a key's name can't lead out of the transit engine.
+    /// Builds the URL for `path`. Segments are percent-encoded and `.` and `..` are dropped, so
+    /// that a key name can't escape the transit mount.
     pub(crate) fn url(&self, path: &str) -> String {
         let segments: Vec<_> = self
             .mount()
@@ -195,7 +203,7 @@ impl Vault {
     fn token(&self) -> Result<Option<SecretText>, VaultError> {
         let Some(path) = &self.settings.token_file else { return Ok(None) };
         let token = read_secret_text(path)?;
-        // The token becomes an HTTP header.
+        // The token must be a valid HTTP header value.
         if token.expose().bytes().all(|byte| byte.is_ascii_graphic()) {
             Ok(Some(token))
         } else {
@@ -209,7 +217,8 @@ struct VaultResponse<T> {
     data: T,
 }
 
-/// Returns the only authorities that count. An address without TLS has none.
+/// Loads the configured CA certificates, the only ones that are trusted. Empty for an address
+/// without TLS.
 fn authorities(settings: &VaultConfig) -> Result<Vec<Certificate<'static>>, VaultError> {
     match (&settings.address, &settings.ca_certificate) {
         (Address::Tls(_), Some(path)) => read_authorities(path),

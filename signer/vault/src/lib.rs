@@ -1,8 +1,8 @@
-//! A client of the transit engine of HashiCorp Vault or OpenBao. Signers use it to wrap data keys
+//! A client for the transit engine of HashiCorp Vault or OpenBao. Signers use it to wrap data keys
 //! and to sign with Ed25519 keys that never leave Vault.
 //!
-//! No other code of a signer opens connections. This one connects only to the configured address,
-//! follows no redirects, uses no proxy, and trusts only the configured certificate authority.
+//! This is the only code in a signer that opens outbound connections. It connects only to the
+//! configured address, follows no redirects, uses no proxy, and trusts only the configured CA.
 //!
 //! # Example
 //!
@@ -31,9 +31,11 @@
 //!
 //! # Where to start
 //!
-//! - [`VaultConfig`]: where Vault is, and how to log in.
-//! - [`Vault`]: creates keys, and uses them. Its functions block.
+//! - [`VaultConfig`]: Vault's address, and how to authenticate.
+//! - [`Vault`]: creates and uses keys. Its methods block.
 //! - [`VaultError`]: why a request failed.
+
+#![warn(missing_docs)]
 
 mod address;
 mod connection;

@@ -1,4 +1,5 @@
-//! Lets `ureq`, which knows only TCP, send requests over a Unix socket.
+//! A Unix socket transport for `ureq`, which supports only TCP. The Vault client uses it for
+//! `unix:` addresses.
 
 use std::{
     io::{self, ErrorKind, Read, Write},
@@ -18,7 +19,7 @@ use ureq::{
     },
 };
 
-/// Looks up no name, because the host in a request's URL has no meaning over a socket.
+/// A resolver that does nothing, because the URL's host is only a placeholder over a socket.
 #[derive(Debug)]
 pub(crate) struct NoResolver;
 
@@ -50,8 +51,10 @@ impl Connector for SocketConnector {
     }
 }
 
-/// `UnixStream::connect` waits forever once the queue of a hanging server is full. Linux ends that wait after the
-/// socket's write timeout, so the timeout is set first.
+/// Connects with a timeout.
+///
+/// `UnixStream::connect` blocks forever once a hung server's backlog is full. Linux bounds that
+/// wait by the socket's write timeout, so the timeout is set before connecting.
 fn connect(path: &Path, timeout: Option<Duration>) -> io::Result<UnixStream> {
     let socket =
         net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
@@ -61,12 +64,13 @@ fn connect(path: &Path, timeout: Option<Duration>) -> io::Result<UnixStream> {
     Ok(stream)
 }
 
+/// A connected socket, used for a single request.
 pub(crate) struct SocketTransport {
     stream: UnixStream,
     buffers: LazyBuffers,
 }
 
-/// Leaves out the buffers, because they contain the token.
+/// Omits the buffers, because they contain the Vault token.
 impl std::fmt::Debug for SocketTransport {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("SocketTransport").finish_non_exhaustive()
@@ -96,7 +100,7 @@ impl Transport for SocketTransport {
         Ok(amount > 0)
     }
 
-    /// No connection is used for a second request.
+    /// Always `false`, so that no connection is reused.
     fn is_open(&mut self) -> bool {
         false
     }
@@ -106,7 +110,8 @@ fn time_left(timeout: NextTimeout) -> Option<Duration> {
     timeout.not_zero().map(|duration| *duration)
 }
 
-/// A socket reports its timeout as `WouldBlock`, whose text would mislead an operator.
+/// Converts an I/O error. A socket reports a timeout as `WouldBlock`, whose message would mislead
+/// an operator.
 fn failure(error: io::Error, timeout: NextTimeout) -> Error {
     if error.kind() == ErrorKind::WouldBlock {
         Error::Timeout(timeout.reason)

@@ -1,5 +1,8 @@
-//! Requests to the transit engine. Keys that Vault could export are refused, and every signature is
-//! verified.
+//! The key operations of Vault's transit engine: wrapping data keys with AES-256-GCM, and Ed25519
+//! signing.
+//!
+//! Keys that Vault could export are rejected, and every signature is verified before it is
+//! returned.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +19,10 @@ use crate::{Vault, VaultError};
 const AES: &str = "aes256-gcm96";
 const ED25519: &str = "ed25519";
 
-/// A transaction key always has one version, because each version has its own public key.
+/// The key version used for signing. It is fixed, because each version has a different public key.
 const VERSION: u64 = 1;
 
-/// A key's settings.
+/// A key's settings, as Vault reports them.
 #[derive(Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "Vault's response has them")]
 struct Key {
@@ -29,9 +32,9 @@ struct Key {
     exportable: bool,
     allow_plaintext_backup: bool,
     deletion_allowed: bool,
-    /// Older versions of Vault can't import keys, and don't say this.
+    /// Absent in older versions of Vault, which can't import keys.
     imported: Option<bool>,
-    /// By version: the public key with its time, or only the time.
+    /// By version: the public key and its creation time, or only the time.
     keys: BTreeMap<String, Value>,
 }
 
@@ -51,30 +54,33 @@ struct Signed {
 }
 
 impl Vault {
-    /// Checks that `name` is an AES-256-GCM key that can't be exported, backed up in plain text, or
+    /// Checks that `name` is an AES-256-GCM key that can't be exported, backed up in plaintext, or
     /// deleted.
     pub fn check_wrapping_key(&self, name: &str) -> Result<(), VaultError> {
         self.confined_key(name, AES).map(drop)
     }
 
-    /// Creates an AES-256-GCM key that Vault never exports. Safe to repeat.
+    /// Creates a non-exportable AES-256-GCM key. Idempotent.
     pub fn make_wrapping_key(&self, name: &str) -> Result<(), VaultError> {
         self.make(name, AES)?;
         self.check_wrapping_key(name)
     }
 
-    /// Destroys a key with all of its versions. Succeeds if there is none.
+    /// Destroys a key and all its versions. Succeeds if the key doesn't exist.
     pub fn destroy_key(&self, name: &str) -> Result<(), VaultError> {
         if matches!(self.key(name), Err(VaultError::Missing { .. })) {
             return Ok(());
         }
-        // Vault deletes only keys whose settings allow it. After a crash in between, call this again.
+        // Vault deletes a key only if its settings allow it. After a crash between these requests,
+        // call this again.
         let allowed = json!({ "deletion_allowed": true });
         self.send(Method::POST, &format!("keys/{name}/config"), name, Some(&allowed))?;
         self.send(Method::DELETE, &format!("keys/{name}"), name, None).map(drop)
     }
 
-    /// `purpose` is associated data, so only [`Vault::decrypt`] with the same purpose succeeds.
+    /// Encrypts `secret` with the key `name`, and returns Vault's ciphertext.
+    ///
+    /// `purpose` is associated data: [`Vault::decrypt`] succeeds only with the same value.
     pub fn encrypt(
         &self,
         name: &str,
@@ -88,6 +94,7 @@ impl Vault {
         Ok(response.ciphertext)
     }
 
+    /// Decrypts the output of [`Vault::encrypt`], given the same key and `purpose`.
     pub fn decrypt(
         &self,
         name: &str,
@@ -104,7 +111,7 @@ impl Vault {
             .map_err(|_any| VaultError::InvalidResponse { address: self.address() })
     }
 
-    /// Creates an Ed25519 key that Vault never exports, and returns its public key. Safe to repeat.
+    /// Creates a non-exportable Ed25519 key and returns its public key. Idempotent.
     pub fn make_ed25519(&self, name: &str) -> Result<[u8; 32], VaultError> {
         self.make(name, ED25519)?;
         self.ed25519(name)
@@ -117,12 +124,12 @@ impl Vault {
             "exportable": false,
             "allow_plaintext_backup": false,
         });
-        // If the key exists, Vault changes nothing, so callers check its settings afterwards.
+        // Vault leaves an existing key unchanged, so callers must check its settings afterwards.
         self.send(Method::POST, &format!("keys/{name}"), name, Some(&body)).map(drop)
     }
 
-    /// Returns the public key of `name` if it is an Ed25519 key that can't be exported, backed up
-    /// in plain text, or deleted.
+    /// Returns the public key of `name`, after checking that it is an Ed25519 key that can't be
+    /// exported, backed up in plaintext, or deleted.
     pub fn ed25519(&self, name: &str) -> Result<[u8; 32], VaultError> {
         let key = self.confined_key(name, ED25519)?;
         let unsuitable = |what| VaultError::Unsuitable { key: name.to_owned(), what };
@@ -137,7 +144,7 @@ impl Vault {
             .ok_or_else(|| unsuitable("its public key is not an Ed25519 key"))
     }
 
-    /// Signs with pure Ed25519 (RFC 8032), and verifies the signature with `public`.
+    /// Signs with pure Ed25519 (RFC 8032), and verifies the signature against `public`.
     pub fn sign_ed25519(
         &self,
         name: &str,
@@ -156,7 +163,8 @@ impl Vault {
         Ok(raw)
     }
 
-    /// Checks the key's settings as Vault reports them, because another key may have the name.
+    /// Fetches a key's settings, and rejects the key unless it has type `kind` and is confined to
+    /// Vault. A key with this name may already have existed with other settings.
     fn confined_key(&self, name: &str, kind: &str) -> Result<Key, VaultError> {
         let key = self.key(name)?;
         let wrong_type = if kind == AES {

@@ -1,5 +1,8 @@
-//! Checks that a key was generated in a token, never left it, and has only one purpose. Relies on
-//! the attributes that the token reports, not on those that were requested.
+//! Verifies that a key is confined to the HSM: generated there, never extractable, and limited to a
+//! single purpose.
+//!
+//! The check runs whenever a signing or wrapping key is looked up. It relies on the PKCS#11
+//! attributes that the HSM reports, not on those that were requested at generation.
 
 use cryptoki::{
     object::{Attribute, AttributeType, ObjectHandle},
@@ -9,29 +12,29 @@ use uuid::Uuid;
 
 use super::{HsmError, error::AttemptError, keys::attributes};
 
-/// What a key with only one purpose must have, and must not have.
+/// The usage attributes that a single-purpose key must and must not have.
 pub(super) struct Purpose {
     required: &'static [Demand],
-    /// Tokens omit attributes that a kind of key can't have, so these may be missing.
+    /// These may be absent, because HSMs omit attributes that don't apply to a key type.
     forbidden: &'static [Demand],
 }
 
-/// An attribute, its required value, and the error if it has another one.
+/// An attribute, its required value, and the error message if it has a different one.
 type Demand = (AttributeType, bool, &'static str);
 
-/// The key must never have been outside of a token. An attribute that the token doesn't report
-/// counts as missing.
+/// Together these show that the key has never been exposed outside an HSM. An attribute that the
+/// HSM doesn't report fails the check.
 const REQUIRED_FOR_ALL: [Demand; 6] = [
     (AttributeType::Private, true, "CKA_PRIVATE is not set: the key needs no login"),
     (AttributeType::Sensitive, true, "CKA_SENSITIVE is not set"),
     (AttributeType::Extractable, false, "CKA_EXTRACTABLE is set"),
     (AttributeType::AlwaysSensitive, true, "CKA_ALWAYS_SENSITIVE is not set"),
     (AttributeType::NeverExtractable, true, "CKA_NEVER_EXTRACTABLE is not set"),
-    (AttributeType::Local, true, "CKA_LOCAL is not set: the key was not generated in a token"),
+    (AttributeType::Local, true, "CKA_LOCAL is not set: the key was not generated in an HSM"),
 ];
 
-/// A private key for signatures. CKA_SIGN_RECOVER is allowed, because some tokens set it for every key, and it is a
-/// signature too.
+/// A private signing key. `CKA_SIGN_RECOVER` is tolerated, because some HSMs set it on every key
+/// and it only permits another form of signing.
 pub(super) const SIGNING: Purpose = Purpose {
     required: &[(AttributeType::Sign, true, "CKA_SIGN is not set: it can't sign")],
     forbidden: &[
@@ -41,7 +44,7 @@ pub(super) const SIGNING: Purpose = Purpose {
     ],
 };
 
-/// A secret key that encrypts key shares.
+/// A symmetric key that encrypts key shares at rest.
 pub(super) const WRAPPING: Purpose = Purpose {
     required: &[
         (AttributeType::Encrypt, true, "CKA_ENCRYPT is not set: it can't encrypt"),
@@ -56,7 +59,8 @@ pub(super) const WRAPPING: Purpose = Purpose {
     ],
 };
 
-/// Fails if the key was not generated in a token, could have left it, or has another purpose.
+/// Fails if the key was not generated in an HSM, could have been extracted, or can be used for
+/// anything but `purpose`.
 pub(super) fn check_attributes(
     session: &Session,
     handle: ObjectHandle,

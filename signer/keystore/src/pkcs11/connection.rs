@@ -1,5 +1,8 @@
-//! A login at a token, with its sessions and the handles of its keys. A logout or `C_Finalize`
-//! invalidates all of them, so the connection is only replaced as a whole.
+//! A *connection* to an HSM: one PKCS#11 login, with its pool of sessions and its cached key
+//! handles.
+//!
+//! A logout or `C_Finalize` invalidates all of these at once, so [`super::HsmToken`] only ever
+//! replaces a connection as a whole. Here *token* has its PKCS#11 meaning: the device in a slot.
 
 use std::{
     collections::BTreeMap,
@@ -27,19 +30,22 @@ pub(super) struct Connection {
     serial: String,
     /// The token's manufacturer, model and firmware.
     pub(super) description: String,
-    /// The session that logged in. Always open, because closing a process's last session logs it out.
+    /// The session that logged in. It stays open, because closing a process's last session logs it
+    /// out.
     login_session: Mutex<Session>,
     idle: Mutex<Vec<Session>>,
+    /// The handles of keys that have been found and checked, by key ID.
     handles: Mutex<BTreeMap<Uuid, ObjectHandle>>,
 }
 
-/// Initializes the library again, and logs in. Some tokens only find a lost device, or new keys, after this.
+/// Reinitializes the library and logs in. Some libraries find a reattached device or new keys only
+/// after this.
 pub(super) fn restart(
     module: &Pkcs11,
     settings: &HsmConfig,
     pin: &SecretText,
 ) -> Result<Connection, HsmError> {
-    // Fails if the library isn't initialized. Then the next call succeeds or reports the problem.
+    // This fails if the library isn't initialized. Any real problem surfaces in the next call.
     let _ = module.clone().finalize();
     match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
         Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {
@@ -63,6 +69,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Takes an idle session from the pool, or opens a new one.
     pub(super) fn session(&self, module: &Pkcs11) -> Result<Session, AttemptError> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         match idle {
@@ -71,11 +78,13 @@ impl Connection {
         }
     }
 
+    /// Returns a healthy session to the pool.
     pub(super) fn give_back(&self, session: Session) {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
     }
 
-    /// Lets `find` search and check a key only once for each connection, because a search is slower than a signature.
+    /// Returns the handle of key `id`, calling `find` to look it up and check it on first use.
+    /// Handles are cached because a search is slower than a signature.
     pub(super) fn handle(
         &self,
         id: Uuid,
@@ -90,7 +99,7 @@ impl Connection {
         Ok(handle)
     }
 
-    /// Closes idle sessions that don't work any more.
+    /// Pings each idle session, and closes those that fail.
     pub(super) fn close_broken_sessions(&self) {
         let idle = std::mem::take(&mut *self.idle.lock().unwrap_or_else(PoisonError::into_inner));
         for session in idle {
@@ -100,7 +109,8 @@ impl Connection {
         }
     }
 
-    /// Logs in again. Initializes the library again if the token doesn't respond.
+    /// Replaces this connection with a fresh login. Reinitializes the library if the token doesn't
+    /// respond, or if the login fails for any reason other than the PIN.
     pub(super) fn renew(
         self,
         module: &Pkcs11,
@@ -122,10 +132,10 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // Before the login session, because closing that one logs out.
+        // Close pooled sessions before the login session, because closing that one logs out.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
         let login_session = self.login_session.lock().unwrap_or_else(PoisonError::into_inner);
-        // Ignored: it fails if the token is gone, which also ends the login.
+        // Ignore errors: this fails if the token is gone, which ends the login anyway.
         let _ = login_session.logout();
     }
 }
@@ -142,8 +152,8 @@ fn connect(
     match login_session.login(UserType::User, Some(&AuthPin::new(pin.expose().into()))) {
         Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {}
         Err(error) if is_refused_pin(&error) => {
-            // The code tells a wrong PIN from a token that has locked itself.
-            tracing::error!(code = code(&error), "the token refused the PIN");
+            // The code distinguishes a wrong PIN from a locked token.
+            tracing::error!(code = code(&error), "the HSM refused the PIN");
             return Err(HsmError::PinRefused);
         }
         Err(error) => return Err(failed("C_Login", &error)),
@@ -158,7 +168,8 @@ fn connect(
     })
 }
 
-/// Returns the token's manufacturer, model and firmware, in visible ASCII with single spaces.
+/// Returns the token's manufacturer, model and firmware, reduced to printable ASCII with single
+/// spaces.
 fn describe(module: &Pkcs11, slot: Slot) -> Result<String, HsmError> {
     let token = module.get_token_info(slot).map_err(|error| failed("C_GetTokenInfo", &error))?;
     let firmware = token.firmware_version();
@@ -167,6 +178,7 @@ fn describe(module: &Pkcs11, slot: Slot) -> Result<String, HsmError> {
     Ok(words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" "))
 }
 
+/// Returns the slot and serial number of the only token that matches `settings`.
 fn find_slot(module: &Pkcs11, settings: &HsmConfig) -> Result<(Slot, String), HsmError> {
     let slots = module
         .get_slots_with_initialized_token()
@@ -174,7 +186,7 @@ fn find_slot(module: &Pkcs11, settings: &HsmConfig) -> Result<(Slot, String), Hs
     let mut matching = Vec::new();
     let mut labels = Vec::new();
     for slot in slots {
-        // A broken slot must not stop the search in others.
+        // A broken slot must not prevent searching the others.
         let Ok(token) = module.get_token_info(slot) else { continue };
         let serial = token.serial_number();
         if token.label() == settings.label

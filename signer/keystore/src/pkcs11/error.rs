@@ -1,6 +1,8 @@
-//! The errors of a token. A call can fail just because the login or a key's handle is stale. So an
-//! attempt returns an [`AttemptError`], which says whether a new connection may help. Callers of the
-//! token get a [`HsmError`].
+//! HSM errors, and the classification of PKCS#11 return codes.
+//!
+//! A call can fail merely because its login or key handle is stale. A single attempt therefore
+//! returns an [`AttemptError`], which indicates whether reconnecting may help. Once retries are
+//! exhausted, the caller gets an [`HsmError`].
 
 use std::path::PathBuf;
 
@@ -9,83 +11,101 @@ use strongroom_secrets::SecretFileError;
 use thiserror::Error as ThisError;
 use uuid::Uuid;
 
+/// The reason why an HSM operation failed.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, ThisError)]
 pub enum HsmError {
+    /// The PIN file could not be read.
     #[error(transparent)]
     PinFile(#[from] SecretFileError),
+    /// The vendor's PKCS#11 library could not be loaded.
     #[error("can't load the PKCS#11 module {}: {what}", path.display())]
     Module { path: PathBuf, what: String },
-    #[error("a process can only use one token: run a signer for each token")]
+    /// This process already has an HSM open.
+    #[error("a process can only use one HSM: run a separate signer for each HSM")]
     SecondToken,
+    /// No PKCS#11 token matches the configured label and serial number.
     #[error("no token has the label \"{label}\": there are {labels:?}")]
     NoToken { label: String, labels: Vec<String> },
+    /// Several PKCS#11 tokens match the configured label.
     #[error("{count} tokens have the label \"{label}\": add the serial number")]
     SeveralTokens { label: String, count: usize },
-    /// Never tried again, because a few more attempts lock the token.
+    /// The HSM rejected the PIN. That PIN is never retried, because a few more attempts would lock
+    /// the HSM.
     #[error(
-        "the token refused the PIN, and no further attempt is made: write the right PIN into its \
-         file. If the \
-         signer's log says PinLocked, unlock the token first"
+        "the HSM refused the PIN, and no further attempt is made: write the correct PIN to the \
+        PIN file. If the signer's log shows PinLocked, unlock the HSM first"
     )]
     PinRefused,
-    /// Unavailable: unplugged, unreachable or broken. Try again later.
-    #[error("the token \"{label}\" is unavailable: {what}")]
+    /// The HSM is unplugged, unreachable or faulty. Retry later.
+    #[error("the HSM \"{label}\" is unavailable: {what}")]
     Unavailable { label: String, what: String },
-    /// The key was deleted, or another token has the same label.
-    #[error("the token has no private key with the id {id}: restore it, or retire the key")]
+    /// The key was deleted, or this is a different HSM with the same label.
+    #[error("the HSM has no private key with the id {id}: restore it, or retire the key")]
     KeyMissing { id: Uuid },
-    /// `CKA_ID` need not be unique.
-    #[error("the token has {count} keys with the id {id}: remove all except the right one")]
+    /// Several keys have this ID, which is possible because PKCS#11 doesn't require `CKA_ID` to be
+    /// unique.
+    #[error("the HSM has {count} keys with the id {id}: remove all except the right one")]
     SeveralKeys { id: Uuid, count: usize },
-    #[error("the token already has a key with the id {id}")]
+    /// A key can't be generated, because its ID is already in use.
+    #[error("the HSM already has a key with the id {id}")]
     KeyExists { id: Uuid },
-    #[error("the token's key {id} can't be used: {what}")]
+    /// The key has the wrong type or unsafe attributes, or failed a self-test.
+    #[error("the HSM's key {id} can't be used: {what}")]
     KeyUnfit { id: Uuid, what: &'static str },
+    /// No wrapping key has this label.
     #[error(
-        "the token has no AES key with the label \"{label}\": create it with `strongroom-signer \
+        "the HSM has no AES key with the label \"{label}\": create it with `strongroom-signer \
          wrapping-key`"
     )]
     NoWrappingKey { label: String },
+    /// Several secret keys have this label.
     #[error(
-        "the token has {count} secret keys with the label \"{label}\": remove all except the right \
+        "the HSM has {count} secret keys with the label \"{label}\": remove all except the right \
          one"
     )]
     SeveralWrappingKeys { label: String, count: usize },
-    #[error("the token already has a secret key with the label \"{label}\"")]
+    /// A wrapping key can't be generated, because its label is already in use.
+    #[error("the HSM already has a secret key with the label \"{label}\"")]
     WrappingKeyExists { label: String },
+    /// The ciphertext is malformed or failed authentication, although the HSM works.
     #[error(
-        "the data was not encrypted with the token's key {id} for this purpose, or it was changed"
+        "the data was not encrypted with the HSM's key {id} for this purpose, or it was changed"
     )]
     Unopened { id: Uuid },
-    #[error("the data was encrypted with the key {other}, but the token's key is {id}")]
+    /// The ciphertext's header names the wrapping key `other` instead of `id`.
+    #[error("the data was encrypted with the key {other}, but the HSM's key is {id}")]
     SealedByOther { id: Uuid, other: Uuid },
-    #[error("the token returned an invalid signature of the key {id}")]
+    /// The HSM's signature doesn't verify against the public key.
+    #[error("the HSM returned an invalid signature for the key {id}")]
     WrongSignature { id: Uuid },
+    /// The PKCS#11 function `step` failed with the return code `code`.
     #[error("{step} failed: {code}")]
     Device { step: &'static str, code: String },
 }
 
-/// Why one attempt failed. The caller decides whether another attempt makes sense.
+/// The reason why a single attempt failed. The caller decides whether to retry.
 pub(super) enum AttemptError {
-    /// Another attempt would fail too.
+    /// Reconnecting won't help.
     Final(HsmError),
-    /// The search found no key.
+    /// The key lookup found nothing.
     Absent,
     /// There is no connection.
     Down,
-    /// There is no connection, because the token refused the PIN.
+    /// There is no connection, because the HSM refused the PIN.
     PinRefused,
-    /// A call of the library failed. With `lost`, a new connection may help.
+    /// A PKCS#11 call failed. If `lost` is set, reconnecting may help.
     Call { step: &'static str, code: String, lost: bool },
 }
 
 impl AttemptError {
-    /// Converts an error of the library, for `map_err`.
+    /// Returns a `map_err` adapter for errors from the PKCS#11 function `step`.
     pub(super) fn call(step: &'static str) -> impl FnOnce(Error) -> Self {
         move |error| Self::Call { step, code: code(&error), lost: may_be_lost(&error) }
     }
 
-    /// Converts the error of the last attempt.
+    /// Converts the final attempt's error for the caller. `id` identifies the key, and `label` the
+    /// HSM.
     pub(super) fn into_error(self, id: Uuid, label: &str) -> HsmError {
         let unavailable = |what| HsmError::Unavailable { label: label.to_owned(), what };
         match self {
@@ -105,7 +125,7 @@ impl From<HsmError> for AttemptError {
     }
 }
 
-/// The name of the return code, because the library's own texts are long.
+/// Returns just the name of the return code, because cryptoki's own messages are long.
 pub(super) fn code(error: &Error) -> String {
     if let Error::Pkcs11(code, _) = error { format!("{code:?}") } else { error.to_string() }
 }
@@ -118,8 +138,8 @@ pub(super) fn is_refused_pin(error: &Error) -> bool {
     )
 }
 
-/// Codes that may mean a stale handle, session, login or token. A deleted key gives the same codes
-/// as a lost token, so the connection is checked afterwards.
+/// Returns `true` for codes that may indicate a stale handle, session or login, or a lost device. A
+/// deleted key yields the same codes as a lost device, so the connection is checked afterward.
 fn may_be_lost(error: &Error) -> bool {
     let Error::Pkcs11(code, _) = error else { return false };
     matches!(

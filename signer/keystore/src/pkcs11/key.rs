@@ -1,4 +1,7 @@
-//! The kind, id and public key of a key in a token.
+//! The kinds of keys that an HSM can hold for us, their PKCS#11 mechanisms, and references to them.
+//!
+//! [`HsmKey`] and [`WrappingKey`] contain no secrets: callers pass them to [`super::HsmToken`] to
+//! select a key. `keys.rs` finds and generates the keys themselves.
 
 use cryptoki::{
     mechanism::{
@@ -22,22 +25,24 @@ pub(super) const ED25519: &[u8] = &[0x06, 0x03, 0x2b, 0x65, 0x70];
 
 pub(super) const RSA_BITS: u64 = 2048;
 
+/// The algorithm of a signing key in an HSM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyKind {
     /// ECDSA on secp256k1.
     Secp256k1,
     /// ECDSA on P-256.
     P256,
-    /// Ed25519 (RFC 8032), pure.
+    /// Pure Ed25519 (RFC 8032).
     Ed25519,
-    /// RSA of 2048 bits, PSS with SHA-256.
+    /// 2048-bit RSA-PSS with SHA-256.
     Rsa2048,
 }
 
 impl KeyKind {
+    /// All supported kinds.
     pub const ALL: [Self; 4] = [Self::Secp256k1, Self::P256, Self::Ed25519, Self::Rsa2048];
 
-    /// The kind of key for a protocol, or `None` if its keys aren't in tokens.
+    /// Returns the kind of HSM key that `protocol` uses, or `None` if it doesn't use an HSM.
     pub const fn for_protocol(protocol: Protocol) -> Option<Self> {
         match protocol {
             Protocol::Pkcs11Secp256k1 => Some(Self::Secp256k1),
@@ -53,7 +58,7 @@ impl KeyKind {
         }
     }
 
-    /// `CKA_KEY_TYPE`
+    /// Returns the value of `CKA_KEY_TYPE`.
     pub(super) const fn key_type(self) -> KeyType {
         match self {
             Self::Secp256k1 | Self::P256 => KeyType::EC,
@@ -62,7 +67,7 @@ impl KeyKind {
         }
     }
 
-    /// `CKA_EC_PARAMS`, for a key on a curve.
+    /// Returns the value of `CKA_EC_PARAMS`, or `None` for RSA.
     pub(super) const fn curve(self) -> Option<&'static [u8]> {
         match self {
             Self::Secp256k1 => Some(SECP256K1),
@@ -72,7 +77,7 @@ impl KeyKind {
         }
     }
 
-    /// The mechanism that generates a key pair.
+    /// Returns the mechanism that generates a key pair.
     pub(super) const fn generation(self) -> Mechanism<'static> {
         match self {
             Self::Secp256k1 | Self::P256 => Mechanism::EccKeyPairGen,
@@ -81,7 +86,8 @@ impl KeyKind {
         }
     }
 
-    /// The mechanism that signs a digest for ECDSA, or the message for Ed25519 and RSA.
+    /// Returns the signing mechanism. It takes a digest for ECDSA, and the message for Ed25519 and
+    /// RSA.
     pub(super) fn signing(self) -> Mechanism<'static> {
         match self {
             Self::Secp256k1 | Self::P256 => Mechanism::Ecdsa,
@@ -96,16 +102,17 @@ impl KeyKind {
     }
 }
 
-/// A signing key in the token.
+/// A reference to a signing key in the HSM.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HsmKey {
-    /// `CKA_ID`.
+    /// The key's `CKA_ID`.
     pub id: Uuid,
-    /// Signatures are verified with it.
+    /// The public key, against which every signature from the HSM is verified.
     pub public: DevicePublicKey,
 }
 
 impl HsmKey {
+    /// Returns the key's algorithm.
     pub const fn kind(&self) -> KeyKind {
         match self.public {
             DevicePublicKey::Secp256k1(_) => KeyKind::Secp256k1,
@@ -116,15 +123,17 @@ impl HsmKey {
     }
 }
 
-/// An AES-256 key in the token that encrypts key shares on disk.
+/// A reference to an AES-256 key in the HSM that encrypts key shares at rest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WrappingKey {
-    /// `CKA_ID`.
+    /// The key's `CKA_ID`.
     pub id: Uuid,
 }
 
-/// Returns a token's signature in its only valid form, or `None` if it is invalid. ECDSA signatures
-/// get a low s (BIP 146, EIP-2), because half of those from tokens have a high one.
+/// Canonicalizes and verifies a signature from the HSM, returning `None` if it is invalid.
+///
+/// ECDSA signatures are normalized to low s (BIP 146, EIP-2), because HSMs return a high s half the
+/// time.
 pub(super) fn normalize_signature(
     public: &DevicePublicKey,
     message: &[u8],

@@ -1,4 +1,8 @@
-//! Finds and generates keys in a token. If several keys have the same id, none is used.
+//! Finds and generates signing keys in an HSM, within a PKCS#11 session that [`super::HsmToken`]
+//! provides.
+//!
+//! Keys are identified by a UUID in `CKA_ID`. PKCS#11 doesn't require that to be unique, so a
+//! lookup that finds several keys fails closed.
 
 use cryptoki::{
     context::Pkcs11,
@@ -21,7 +25,7 @@ use super::{
 /// The public exponent 65537.
 const F4: [u8; 3] = [0x01, 0x00, 0x01];
 
-/// The only private key with this id. Checks its kind and attributes.
+/// Finds the only private key with this ID, and checks its type and attributes.
 pub(super) fn private_key(
     session: &Session,
     id: Uuid,
@@ -33,7 +37,7 @@ pub(super) fn private_key(
     Ok(handle)
 }
 
-/// The only public key with this id. The private key must exist too.
+/// Finds and decodes the only public key with this ID. A suitable private key must exist too.
 pub(super) fn public_key(
     session: &Session,
     id: Uuid,
@@ -63,7 +67,7 @@ pub(super) fn public_key(
     Ok(HsmKey { id, public })
 }
 
-/// Generates a key pair in the token. Both keys get the id `id`.
+/// Generates a key pair in the HSM. Both halves get `id` as their `CKA_ID`.
 pub(super) fn generate(
     module: &Pkcs11,
     slot: Slot,
@@ -94,7 +98,7 @@ pub(super) fn generate(
         public.push(Attribute::ModulusBits(Ulong::from(RSA_BITS)));
         public.push(Attribute::PublicExponent(F4.to_vec()));
         public.extend([Attribute::Encrypt(false), Attribute::Wrap(false)]);
-        // Some tokens allow both ways of signing with RSA keys, but one is enough.
+        // Some HSMs also allow RSA keys to sign with message recovery, which we don't need.
         private.push(Attribute::SignRecover(false));
     }
     let template = |own: Vec<Attribute>| [common.as_slice(), &own].concat();
@@ -104,7 +108,7 @@ pub(super) fn generate(
     public_key(&session, id, kind)
 }
 
-/// Fails if any object has this id, because tokens allow several.
+/// Fails if any object has this ID, because HSMs don't enforce uniqueness themselves.
 pub(super) fn check_id_is_free(session: &Session, id: Uuid) -> Result<(), AttemptError> {
     let present = session
         .find_objects(&[Attribute::Id(id.as_bytes().to_vec())])
@@ -112,7 +116,7 @@ pub(super) fn check_id_is_free(session: &Session, id: Uuid) -> Result<(), Attemp
     if present.is_empty() { Ok(()) } else { Err(HsmError::KeyExists { id }.into()) }
 }
 
-/// The only object of this class with this id.
+/// Finds the object of this class with this ID, and fails unless there is exactly one.
 pub(super) fn only(
     session: &Session,
     id: Uuid,
@@ -148,9 +152,9 @@ pub(super) fn attributes(
     session.get_attributes(handle, kinds).map_err(AttemptError::call("C_GetAttributeValue"))
 }
 
-/// Decodes `CKA_EC_POINT`: a DER OCTET STRING with the point, in SEC 1 form for ECDSA or RFC 8032
-/// form for Ed25519 (PKCS#11 2.40, section 2.3.3 of the mechanisms; 3.0, section 2.3.5). Both
-/// lengths fit in one byte.
+/// Decodes `CKA_EC_POINT`: a DER OCTET STRING that holds the point, in SEC 1 form for ECDSA or RFC
+/// 8032 form for Ed25519 (PKCS#11 mechanisms 2.40, section 2.3.3, and 3.0, section 2.3.5). For
+/// both, the DER length fits in one byte.
 pub(super) fn decode_point(kind: KeyKind, der: &[u8]) -> Option<DevicePublicKey> {
     let (&[tag, length], point) = der.split_first_chunk::<2>()?;
     if tag != 0x04 || usize::from(length) != point.len() {

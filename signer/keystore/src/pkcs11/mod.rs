@@ -1,14 +1,14 @@
-//! Keys in a PKCS#11 token (an HSM or SoftHSM). They are generated and used there, and never leave
-//! it. This module signs whatever its caller passes.
+//! Generates and uses non-exportable keys in an HSM (or SoftHSM) through PKCS#11, which calls the
+//! device a *token*. This module enforces no policy: it signs whatever its caller passes.
 //!
-//! All calls share one connection: a login with a pool of sessions. If a call fails because the
-//! connection was lost, it is repeated with a new connection, so nobody must restart the program.
-//! Only the creation of a key is never repeated, because the token may have created it although the
-//! response was lost.
+//! All calls share one *connection*: a login with a pool of sessions. A call that fails because the
+//! connection was lost is retried on a new one, so the service recovers without a restart. Only key
+//! generation is never retried, because the HSM may have created the key although the response was
+//! lost.
 //!
-//! A process can use only one token, because the library's state, its login and its `C_Finalize`
-//! belong to the whole process (PKCS#11 2.40, section 5.4). A call of the library can't be
-//! canceled, see [`TimedHsm`].
+//! A process can use only one token, because the library's state, its login and `C_Finalize` are
+//! process-wide (PKCS#11 2.40, section 5.4). Library calls can't be canceled, so use [`TimedHsm`]
+//! for timeouts.
 
 mod confinement;
 mod connection;
@@ -45,29 +45,32 @@ pub use timed::TimedHsm;
 /// Whether this process has a token open.
 static IS_OPEN: AtomicBool = AtomicBool::new(false);
 
-/// Stands for a key's id in calls that don't search a key by its id.
+/// The placeholder key ID for calls that don't look up a key by ID.
 const NO_ID: Uuid = Uuid::nil();
-/// For a proof that only this program checks, so the challenge needn't be random.
+/// The challenge for local self-tests. Only this process checks the proof, so it needn't be random.
 const OWN_CHALLENGE: [u8; 32] = [0; 32];
 
-/// Threads can share it by reference.
+/// A PKCS#11 token that logs in on demand and reconnects automatically.
+///
+/// It can be shared between threads. Its methods block without a timeout: see [`TimedHsm`].
 pub struct HsmToken {
     settings: HsmConfig,
     pin: Mutex<Pin>,
+    /// The on-disk record of a refused PIN, which survives restarts.
     refused_pin: RefusedPin,
     module: Pkcs11,
     connection: RwLock<ConnectionState>,
-    /// How many more sessions may be used now.
+    /// Together with `session_freed`, a semaphore that limits concurrent sessions.
     free_sessions: Mutex<usize>,
     session_freed: Condvar,
-    /// Held while an object is created in the token, after a check that its id or label is unused.
+    /// Serializes key generation, so that checking an ID or label and creating the key are atomic.
     creating: Mutex<()>,
-    /// Limits how often the library is initialized again for calls that fail.
+    /// Rate-limits reinitializing the library after failed calls.
     restarts: Mutex<Restarts>,
 }
 
-/// The connection, and how often it was replaced. The number prevents two threads from replacing
-/// the same broken connection.
+/// The current connection, and how often it has been replaced. The generation keeps two threads
+/// from both replacing the same broken connection.
 struct ConnectionState {
     generation: u64,
     state: State,
@@ -76,16 +79,24 @@ struct ConnectionState {
 enum State {
     Up(Connection),
     Down,
-    /// Trying it again could lock the token.
+    /// The HSM refused the PIN, and retrying it could lock the HSM.
     PinRefused,
 }
 
 impl HsmToken {
-    /// Loads the library without using the token, which could hang. Each use of the token tries to log in, with a new
-    /// PIN if its file was changed. The file `refused_pin` remembers a refused PIN over restarts.
+    /// Loads the library and reads the PIN, without contacting the HSM, which could hang.
     ///
-    /// So a signer can start without its token. It may have other keys, and it is a witness. If a
-    /// supervisor restarted it again and again, a wrong PIN would lock the token.
+    /// Login happens on use, and rereads the PIN file if it has changed. The file `refused_pin`
+    /// records a refused PIN across restarts.
+    ///
+    /// This lets a signer start without its HSM: it may hold other keys, and it still has to cosign
+    /// log checkpoints as a witness. It also avoids a restart loop, in which a wrong PIN would lock
+    /// the HSM.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the PIN file or the library can't be loaded, or with [`HsmError::SecondToken`] if
+    /// this process already has a token open.
     pub fn without_login(settings: HsmConfig, refused_pin: PathBuf) -> Result<Self, HsmError> {
         let refused_pin = RefusedPin::new(refused_pin, &settings.label);
         let pin = Pin::read(&settings.pin_file, &refused_pin)?;
@@ -109,12 +120,13 @@ impl HsmToken {
         })
     }
 
+    /// Returns the token's configured label.
     pub fn label(&self) -> &str {
         &self.settings.label
     }
 
-    /// The manufacturer, model and firmware that the token reported at the last login. `None` while it isn't connected.
-    /// Never waits for the token.
+    /// Returns the manufacturer, model and firmware that the HSM reported at the last login, or
+    /// `None` while it is disconnected. This never blocks.
     pub fn description(&self) -> Option<String> {
         match &self.connection.try_read().ok()?.state {
             State::Up(connection) => Some(connection.description.clone()),
@@ -122,9 +134,13 @@ impl HsmToken {
         }
     }
 
-    /// Generates a key that can't leave the token. Fails if the token has a key with this id. It
-    /// isn't repeated if the response is lost, so use an id from the log, and ask
-    /// [`HsmToken::public_key`] after [`HsmError::KeyExists`].
+    /// Generates a non-exportable signing key, and tests it with a signature.
+    ///
+    /// # Errors
+    ///
+    /// [`HsmError::KeyExists`] if `id` is taken. Generation is not retried if the response is lost,
+    /// so take `id` from the event log, and recover from this error by calling
+    /// [`HsmToken::public_key`].
     pub fn generate(&self, kind: KeyKind, id: Uuid, label: &str) -> Result<HsmKey, HsmError> {
         let key = self.create(id, &|connection, _session| {
             keys::generate(&self.module, connection.slot(), kind, id, label)
@@ -133,22 +149,31 @@ impl HsmToken {
         Ok(key)
     }
 
-    /// The public key for the private key with this id. Fails unless the private key has this kind,
-    /// was generated in a token, can't leave it, and matches the public key.
+    /// Looks up the key with this ID, and returns it with its public key.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the private key is of this `kind`, was generated in an HSM, is not exportable,
+    /// and matches the public key.
     pub fn public_key(&self, kind: KeyKind, id: Uuid) -> Result<HsmKey, HsmError> {
         let key = self.run(id, &|_, session| keys::public_key(session, id, kind))?;
         self.prove(&key, &OWN_CHALLENGE)?;
         Ok(key)
     }
 
-    /// Signs a challenge, to check that the token has the key and uses it correctly. The signed
-    /// bytes are `SHA-256("strongroom/key-possession/v1" ‖ id ‖ challenge)`, which can't be the
-    /// digest of a transaction.
+    /// Signs a challenge, to prove that the HSM holds the key and signs correctly with it.
+    ///
+    /// The signed bytes are `SHA-256("strongroom/key-possession/v1" ‖ id ‖ challenge)`, which can't
+    /// be a transaction digest.
     pub fn prove(&self, key: &HsmKey, challenge: &[u8; 32]) -> Result<Vec<u8>, HsmError> {
         self.sign(key, &possession_digest(key.id, challenge))
     }
 
-    /// Generates an AES-256 key that encrypts key shares on disk. The label must be unused.
+    /// Generates an AES-256 key for encrypting key shares at rest.
+    ///
+    /// # Errors
+    ///
+    /// [`HsmError::WrappingKeyExists`] if the label is taken.
     pub fn create_wrapping_key(&self, label: &str) -> Result<WrappingKey, HsmError> {
         let created = self.create(NO_ID, &|connection, _session| {
             wrapping::generate(&self.module, connection.slot(), label)
@@ -156,20 +181,25 @@ impl HsmToken {
         created.map_err(|error| no_wrapping_key(error, label))
     }
 
-    /// The only wrapping key with this label. Never generates one, because old shares don't open
-    /// with a new key.
+    /// Finds the only wrapping key with this label.
+    ///
+    /// # Errors
+    ///
+    /// [`HsmError::NoWrappingKey`] if there is none. A missing key is never generated, because a
+    /// new one couldn't decrypt the existing shares.
     pub fn wrapping_key(&self, label: &str) -> Result<WrappingKey, HsmError> {
         let key = self.run(NO_ID, &|_, session| wrapping::find(session, label));
         key.map_err(|error| no_wrapping_key(error, label))
     }
 
-    /// Destroys the wrapping keys with this label. Succeeds if there is none.
+    /// Destroys all wrapping keys with this label. Succeeds if there are none.
     pub(crate) fn destroy_wrapping_key(&self, label: &str) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, _| wrapping::destroy(&self.module, connection.slot(), label))
     }
 
-    /// Encrypts a secret with a wrapping key. `aad` is authenticated but not stored. The result is
-    /// 45 bytes longer than the secret, and was decrypted once as a test.
+    /// Encrypts a secret with a wrapping key (AES-GCM), and verifies that the result decrypts.
+    ///
+    /// `aad` is authenticated but not stored. The result is 45 bytes longer than the secret.
     pub fn seal(
         &self,
         key: &WrappingKey,
@@ -182,8 +212,13 @@ impl HsmToken {
         })
     }
 
-    /// Decrypts what [`HsmToken::seal`] returned for the same key and `aad`. [`HsmError::Unopened`]
-    /// means that the data or `aad` is wrong. All other errors are problems of the token.
+    /// Decrypts the output of [`HsmToken::seal`] for the same key and `aad`.
+    ///
+    /// # Errors
+    ///
+    /// [`HsmError::DecryptionFailed`] if the data or `aad` is wrong, and
+    /// [`HsmError::SealedWithOtherKey`] if the data names another key. All other errors are
+    /// problems with the HSM.
     pub fn unseal(&self, key: &WrappingKey, aad: &[u8], sealed: &[u8]) -> Result<Secret, HsmError> {
         self.run(key.id, &|connection, session| {
             let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
@@ -191,7 +226,7 @@ impl HsmToken {
         })
     }
 
-    /// Uses each idle session, and closes those that don't work any more.
+    /// Pings each idle session to keep it alive, and closes those that fail.
     pub(super) fn keep_alive(&self) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, _| {
             connection.close_broken_sessions();
@@ -199,7 +234,7 @@ impl HsmToken {
         })
     }
 
-    /// Checks that the token responds. Reconnects if it was unavailable.
+    /// Checks that the HSM responds, reconnecting if necessary.
     pub fn probe(&self) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, session| {
             session.get_session_info().map_err(AttemptError::call("C_GetSessionInfo"))?;
@@ -207,9 +242,11 @@ impl HsmToken {
         })
     }
 
-    /// Signs a digest of 32 bytes for ECDSA, or the message for Ed25519 and RSA-PSS. Returns a
-    /// verified signature: `r ‖ s` with low s for ECDSA, 64 bytes for Ed25519, 256 for RSA. The
-    /// caller must have done all checks of the signer.
+    /// Signs `message`, which is a 32-byte digest for ECDSA, and the message itself for Ed25519 and
+    /// RSA-PSS. The caller must already have done all of the signer's checks.
+    ///
+    /// Returns a verified signature: `r ‖ s` with low s for ECDSA, 64 bytes for Ed25519, and 256
+    /// bytes for RSA.
     pub fn sign(&self, key: &HsmKey, message: &[u8]) -> Result<Vec<u8>, HsmError> {
         let kind = key.kind();
         let raw = self.run(key.id, &|connection, session| {
@@ -220,18 +257,19 @@ impl HsmToken {
             .ok_or(HsmError::WrongSignature { id: key.id })
     }
 
-    /// Creates one object at a time, and never repeats the call.
+    /// Runs a call that creates an object. Such calls are serialized and never retried.
     fn create<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
         let _one_at_a_time = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
         self.probe()?;
         self.attempt(call).map_err(|(_, error)| error.into_error(id, &self.settings.label))
     }
 
-    /// Runs a call that may be repeated.
+    /// Runs an idempotent call, reconnecting or reinitializing the library and retrying if that may
+    /// help. `id` is used only in errors.
     fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
         let ran = match self.repeated(call) {
-            // Unknown error codes may come from the library's state, and some libraries only find
-            // new or repaired keys after they are initialized again.
+            // Unrecognized error codes may stem from the library's state, and some libraries find
+            // new or repaired keys only after reinitialization.
             Err(
                 AttemptError::Absent
                 | AttemptError::Call { .. }
@@ -242,7 +280,7 @@ impl HsmToken {
         ran.map_err(|error| error.into_error(id, &self.settings.label))
     }
 
-    /// Repeats a failed call once, if the connection was replaced.
+    /// Runs a call, and retries it once if it failed because of the connection.
     fn repeated<T>(&self, call: &Call<'_, T>) -> Result<T, AttemptError> {
         let (generation, error) = match self.attempt(call) {
             Ok(response) => return Ok(response),
@@ -254,7 +292,8 @@ impl HsmToken {
         self.attempt(call).map_err(|(_, error)| error)
     }
 
-    /// Whether the connection caused the error. If so, it has been replaced.
+    /// Replaces the connection if it may have caused `error`, and returns whether a retry is
+    /// worthwhile.
     fn is_worth_repeating(&self, generation: u64, error: &AttemptError) -> Result<bool, HsmError> {
         let is_lost = match error {
             AttemptError::Final(_) => return Ok(false),
@@ -262,7 +301,7 @@ impl HsmToken {
             AttemptError::Down => true,
             AttemptError::PinRefused => {
                 let pin = self.pin();
-                // Another call has logged in with a new PIN meanwhile, or this one will.
+                // Retry if another call has since logged in with a new PIN, or this one can.
                 !pin.refused
                     || (pin.was_modified(&self.settings.pin_file)
                         && read_secret_text(&self.settings.pin_file).is_ok())
@@ -275,13 +314,14 @@ impl HsmToken {
         Ok(is_lost)
     }
 
-    /// Whether there is a connection whose token responds.
+    /// Returns `true` if there is a connection and its token responds.
     fn is_alive(&self) -> bool {
         let current = self.connection.read().unwrap_or_else(PoisonError::into_inner);
         matches!(&current.state, State::Up(connection) if connection.probe(&self.module).is_ok())
     }
 
-    /// Runs a call once, with a session of the pool. After an error the session is closed.
+    /// Runs a call once on a pooled session, which is closed if the call fails. An error carries
+    /// the generation of the connection that was used.
     fn attempt<T>(&self, call: &Call<'_, T>) -> Result<T, (u64, AttemptError)> {
         let _permit = self.permit();
         let current = self.connection.read().unwrap_or_else(PoisonError::into_inner);
@@ -297,7 +337,8 @@ impl HsmToken {
         result.map_err(|error| (current.generation, error))
     }
 
-    /// Logs in, unless the token has already refused this PIN. Remembers a refused PIN.
+    /// Logs in through `connect`, unless the HSM has already refused this PIN. Records a refusal on
+    /// disk.
     fn log_in(
         &self,
         pin: &mut Pin,
@@ -312,7 +353,7 @@ impl HsmToken {
         } else if matches!(connected, Err(HsmError::PinRefused)) {
             pin.refused = true;
             if let Err(error) = self.refused_pin.remember(&pin.text) {
-                tracing::error!(%error, "the next start will try the refused PIN again: correct its file");
+                tracing::error!(%error, "a restart will retry the refused PIN: fix the PIN file");
             }
         }
         connected
@@ -322,6 +363,7 @@ impl HsmToken {
         self.pin.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Blocks until fewer than the configured number of sessions are in use.
     fn permit(&self) -> Permit<'_> {
         let free = self.free_sessions.lock().unwrap_or_else(PoisonError::into_inner);
         let mut free = self
@@ -333,10 +375,10 @@ impl HsmToken {
     }
 }
 
-/// Uses a session. May run several times.
+/// An operation on a session. It may be run more than once.
 type Call<'a, T> = dyn Fn(&Connection, &Session) -> Result<T, AttemptError> + 'a;
 
-/// Permission to use one session.
+/// A semaphore permit for one session, released on drop.
 struct Permit<'a>(&'a HsmToken);
 
 impl Drop for Permit<'_> {
@@ -349,15 +391,16 @@ impl Drop for Permit<'_> {
 
 impl Drop for HsmToken {
     fn drop(&mut self) {
-        // Sessions are closed first, because after `C_Finalize` another session may have the same
-        // number.
+        // Close sessions first, because after `C_Finalize` their handles may be reused for other
+        // sessions.
         self.connection.write().unwrap_or_else(PoisonError::into_inner).state = State::Down;
         let _ = self.module.clone().finalize();
         IS_OPEN.store(false, Ordering::SeqCst);
     }
 }
 
-/// Wrapping keys are searched by label, so the error must name the label instead of an id.
+/// Makes a missing-key error name the label instead of an ID, because wrapping keys are looked up
+/// by label.
 fn no_wrapping_key(error: HsmError, label: &str) -> HsmError {
     if let HsmError::KeyMissing { .. } = error {
         HsmError::NoWrappingKey { label: label.to_owned() }
@@ -366,7 +409,7 @@ fn no_wrapping_key(error: HsmError, label: &str) -> HsmError {
     }
 }
 
-/// The bytes that [`HsmToken::prove`] signs.
+/// Returns the digest that [`HsmToken::prove`] signs.
 pub fn possession_digest(id: Uuid, challenge: &[u8; 32]) -> [u8; 32] {
     Sha256::new()
         .chain_update(b"strongroom/key-possession/v1")

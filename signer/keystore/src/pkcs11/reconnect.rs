@@ -1,7 +1,8 @@
-//! Replaces a token's connection. A lost connection is replaced at once. If a call fails although
-//! there is a connection, it may help to initialize the library again, for example because some
-//! libraries only find new keys then. As all other calls must wait meanwhile, this happens after
-//! ever longer pauses.
+//! Recovers an [`HsmToken`]'s *connection* (its login and sessions) after a failed call.
+//!
+//! A lost connection is replaced immediately. If a call fails on a live connection, reinitializing
+//! the PKCS#11 library may help, for example because some libraries find new keys only then. That
+//! blocks all other calls, so it is subject to exponential backoff.
 
 use std::{
     sync::PoisonError,
@@ -10,11 +11,11 @@ use std::{
 
 use super::{HsmError, HsmToken, Pin, State, connection};
 
-/// The pause between initializations for failed calls. It doubles each time, up to the longest.
+/// The initial pause between reinitializations. It doubles each time, up to [`MAX_PAUSE`].
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_mins(10);
 
-/// When the library was last initialized for a failed call.
+/// The backoff state for reinitializing the library after failed calls.
 pub(super) struct Restarts {
     last: Option<Instant>,
     pause: Duration,
@@ -27,7 +28,7 @@ impl Default for Restarts {
 }
 
 impl Restarts {
-    /// Whether the library may be initialized now. If so, the next pause is longer.
+    /// Returns `true` if the library may be reinitialized at `now`, and if so updates the backoff.
     fn allow(&mut self, now: Instant) -> bool {
         let since = self.last.map(|last| now.saturating_duration_since(last));
         match since {
@@ -35,7 +36,7 @@ impl Restarts {
             Some(since) if since < MAX_PAUSE.saturating_mul(2) => {
                 self.pause = self.pause.saturating_mul(2).min(MAX_PAUSE);
             }
-            // No call has failed for a while, so this is a new problem, and the pauses begin anew.
+            // No call has failed for a while, so treat this as a new problem and reset the backoff.
             Some(_) | None => self.pause = MIN_PAUSE,
         }
         self.last = Some(now);
@@ -44,8 +45,8 @@ impl Restarts {
 }
 
 impl HsmToken {
-    /// Closes the connection, so that the next call initializes the library again. Returns whether
-    /// it did so. It doesn't if that happened recently, or if the PIN was refused.
+    /// Closes the connection, so that the next call reinitializes the library. Returns `false`
+    /// instead during the backoff, or if there is no connection, as after a refused PIN.
     pub(super) fn disconnect_to_restart(&self) -> bool {
         let mut restarts = self.restarts.lock().unwrap_or_else(PoisonError::into_inner);
         if !restarts.allow(Instant::now()) {
@@ -61,14 +62,14 @@ impl HsmToken {
         was_up
     }
 
-    /// Replaces the connection, unless that has happened since `generation`. Waits until no session
-    /// is in use, because a logout or `C_Finalize` closes all of them.
+    /// Replaces the connection, unless another thread has done so since `generation`. Waits until
+    /// no session is in use, because a logout or `C_Finalize` closes all of them.
     pub(super) fn reconnect(&self, generation: u64) -> Result<(), HsmError> {
         let mut current = self.connection.write().unwrap_or_else(PoisonError::into_inner);
         if current.generation != generation {
             return Ok(());
         }
-        // The connection counts as down until the login below has a result.
+        // The connection counts as down until the login below completes.
         let before = std::mem::replace(&mut current.state, State::Down);
         let mut pin = self.pin();
         if pin.was_modified(&self.settings.pin_file)
@@ -88,7 +89,7 @@ impl HsmToken {
         match connected {
             Ok(connection) => {
                 current.state = State::Up(connection);
-                tracing::info!(label = self.settings.label, "logged in to the token again");
+                tracing::info!(label = self.settings.label, "logged in to the HSM");
                 Ok(())
             }
             Err(HsmError::PinRefused) => {

@@ -1,9 +1,11 @@
-//! A token with a time limit for each call. A call of a PKCS#11 library can't be canceled. So it
-//! runs on another thread, and the caller stops waiting after the limit. While a call hangs, all
-//! further calls fail at once, so that hanging threads don't pile up.
+//! Adds a timeout to HSM calls.
 //!
-//! Threads are used again, because libraries prepare each new one. On a new thread, a signature of
-//! SoftHSM takes twice as long.
+//! A PKCS#11 call can't be canceled, so it runs on a worker thread and the caller stops waiting at
+//! the timeout. While any call hangs, further calls fail immediately, so that hung threads don't
+//! pile up.
+//!
+//! Worker threads are reused, because libraries do per-thread setup: on a new thread, a SoftHSM
+//! signature takes twice as long.
 
 use std::{
     ops::Deref,
@@ -17,28 +19,31 @@ use std::{
 
 use super::{HsmError, HsmToken};
 
-/// Clones share the same token.
+/// An [`HsmToken`] whose calls time out when made through [`Self::run`]. Clones share the token.
 #[derive(Clone)]
 pub struct TimedHsm(Arc<HsmThreads>);
 
 struct HsmThreads {
     hsm: Arc<HsmToken>,
     limit: Duration,
-    /// The threads that wait for a call. There are at most as many as calls have run at the same time.
+    /// Workers that are waiting for a call. Their number is bounded by the peak number of
+    /// concurrent calls.
     idle: Mutex<Vec<CallThread>>,
-    /// The threads of calls that exceeded the limit.
+    /// Workers whose calls timed out.
     hanging: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// A thread that runs one call after the other, and ends when `calls` is dropped.
+/// A worker thread that runs calls one at a time, and exits when `calls` is dropped.
 struct CallThread {
     calls: mpsc::Sender<Box<dyn FnOnce() + Send>>,
     handle: JoinHandle<()>,
 }
 
 impl TimedHsm {
-    /// Uses idle sessions every `keep_alive` until the last clone is dropped, because firewalls
-    /// drop idle connections to network HSMs.
+    /// Wraps `hsm` with the per-call timeout `limit`.
+    ///
+    /// Also starts a thread that pings idle sessions every `keep_alive` until the last clone is
+    /// dropped, because firewalls drop idle connections to network HSMs.
     pub fn new(hsm: Arc<HsmToken>, limit: Duration, keep_alive: Duration) -> Self {
         let threads = HsmThreads { hsm, limit, idle: Mutex::default(), hanging: Mutex::default() };
         let timed = Self(Arc::new(threads));
@@ -48,14 +53,19 @@ impl TimedHsm {
                 thread::sleep(keep_alive);
                 let Some(threads) = weak.upgrade() else { return };
                 if let Err(error) = Self(threads).run(HsmToken::keep_alive) {
-                    tracing::warn!(%error, "the token's idle sessions can't be used");
+                    tracing::warn!(%error, "the keep-alive of the HSM's idle sessions failed");
                 }
             }
         });
         timed
     }
 
-    /// Calls the token. If the call exceeds the limit, it continues alone and its result is lost.
+    /// Runs `work` on a worker thread, and blocks until it returns or times out.
+    ///
+    /// # Errors
+    ///
+    /// Any error from `work`, or [`HsmError::Unavailable`] if it times out or panics or an earlier
+    /// call still hangs. A call that timed out keeps running, and its result is discarded.
     pub fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&HsmToken) -> Result<T, HsmError> + Send + 'static,
@@ -72,11 +82,11 @@ impl TimedHsm {
         // If the thread is gone, `sender` is dropped, which `receiver` reports below.
         let _ = thread.calls.send(Box::new(move || {
             let response = work(&hsm);
-            // Dropped before the response is given: the last reference finalizes the library, which
-            // must not happen here while the process ends.
+            // Drop before responding: the last reference finalizes the library, which must not
+            // happen on this thread while the process is exiting.
             drop(hsm);
             if sender.send(response).is_err() {
-                tracing::warn!("a call of the token that hung has returned");
+                tracing::warn!("an HSM call that had timed out has returned");
             }
         }));
         match receiver.recv_timeout(self.0.limit) {
@@ -108,7 +118,7 @@ impl TimedHsm {
         Ok(CallThread { calls, handle })
     }
 
-    /// Returns the calls that exceeded the limit and still run.
+    /// Returns the workers whose calls timed out and are still running.
     fn hanging_calls(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
         let mut calls = self.0.hanging.lock().unwrap_or_else(PoisonError::into_inner);
         calls.retain(|call| !call.is_finished());
@@ -126,7 +136,8 @@ impl HsmThreads {
     }
 }
 
-/// Ends the idle threads before the library is unloaded, because a thread that ends can still run its code.
+/// Joins the idle workers before the library is unloaded, because an exiting thread can still run
+/// the library's code.
 impl Drop for HsmThreads {
     fn drop(&mut self) {
         for CallThread { calls, handle } in self.idle_threads().drain(..) {
@@ -136,7 +147,7 @@ impl Drop for HsmThreads {
     }
 }
 
-/// For calls without a time limit.
+/// Direct calls bypass the timeout.
 impl Deref for TimedHsm {
     type Target = HsmToken;
 

@@ -1,5 +1,9 @@
-//! Encrypts key shares on disk with an AES-256 key that never leaves its token (AES-GCM, NIST SP
-//! 800-38D). A ciphertext is bound to its key, purpose and associated data.
+//! Encrypts (*seals*) key shares at rest with a *wrapping key*: an AES-256 key that never leaves
+//! the HSM.
+//!
+//! [`super::HsmToken`] calls these functions with a PKCS#11 session. The cipher is AES-GCM (NIST SP
+//! 800-38D), and each ciphertext is bound to its key, to this purpose and to the caller's
+//! associated data.
 
 use cryptoki::{
     context::Pkcs11,
@@ -21,15 +25,14 @@ use super::{
     keys::{attributes, check_type, only},
 };
 
-/// The first byte of a ciphertext. The key's id, the nonce, and the encrypted data with its tag
-/// follow.
+/// The format version. Sealed data is `FORMAT ‖ key ID ‖ nonce ‖ ciphertext ‖ tag`.
 const FORMAT: u8 = 1;
 const NONCE_BYTES: usize = 12;
 const TAG_BYTES: usize = 16;
 const TAG_BITS: u64 = 128;
 const KEY_BYTES: u64 = 32;
 
-/// The only wrapping key with this label.
+/// Finds and checks the only wrapping key with this label.
 pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, AttemptError> {
     let handles = secret_keys_labeled(session, label)?;
     let handle = match handles.as_slice() {
@@ -53,7 +56,7 @@ pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, Attemp
     Ok(WrappingKey { id })
 }
 
-/// The only secret key with this id. Checks its type and attributes.
+/// Finds the only secret key with this ID, and checks its type, attributes and length.
 pub(super) fn handle_of(session: &Session, id: Uuid) -> Result<ObjectHandle, AttemptError> {
     let handle = only(session, id, ObjectClass::SECRET_KEY)?;
     check_type(session, handle, id, KeyType::AES)?;
@@ -98,7 +101,7 @@ pub(super) fn generate(
     find(&session, label)
 }
 
-/// Destroys the secret keys with this label.
+/// Destroys all secret keys with this label.
 pub(super) fn destroy(module: &Pkcs11, slot: Slot, label: &str) -> Result<(), AttemptError> {
     let session = module.open_rw_session(slot).map_err(AttemptError::call("C_OpenSession"))?;
     for handle in secret_keys_labeled(&session, label)? {
@@ -107,8 +110,8 @@ pub(super) fn destroy(module: &Pkcs11, slot: Slot, label: &str) -> Result<(), At
     Ok(())
 }
 
-/// Encrypts a secret, and decrypts the result as a test, because a faulty token would lose the
-/// share.
+/// Encrypts a secret and verifies that the result decrypts, because a faulty HSM would otherwise
+/// lose the share.
 pub(super) fn seal(
     session: &Session,
     handle: ObjectHandle,
@@ -125,7 +128,7 @@ pub(super) fn seal(
     Err(HsmError::KeyUnfit { id, what: "it doesn't decrypt what it has encrypted" }.into())
 }
 
-/// Decrypts what [`seal`] returned for the same associated data.
+/// Decrypts the output of [`seal`] for the same associated data.
 pub(super) fn open(
     session: &Session,
     handle: ObjectHandle,
@@ -149,7 +152,7 @@ pub(super) fn open(
     }
 }
 
-/// The id of the key, and the bytes after it.
+/// Checks the format byte, and returns the key ID and the bytes after it.
 fn split_key_id(sealed: &[u8]) -> Option<(Uuid, &[u8])> {
     let (format, rest) = sealed.split_first()?;
     let (id, rest) = rest.split_first_chunk::<16>()?;
@@ -164,10 +167,10 @@ fn encrypt(
     plaintext: &[u8],
 ) -> Result<([u8; NONCE_BYTES], Vec<u8>), AttemptError> {
     let mut nonce = [0; NONCE_BYTES];
-    // Created here, because only some tokens create one. Random nonces are safe for up to 2^32
-    // secrets (NIST SP 800-38D, section 8.3).
+    // Generated here, because only some HSMs generate nonces. Random nonces are safe for up to 2^32
+    // encryptions (NIST SP 800-38D, section 8.3).
     OsRng.fill_bytes(&mut nonce);
-    // The library borrows the nonce mutably, and the result contains the original.
+    // cryptoki borrows the nonce mutably, so pass a copy and return the original.
     let mut nonce_copy = nonce;
     let ciphertext = GcmParams::new(&mut nonce_copy, authenticated, Ulong::from(TAG_BITS))
         .and_then(|gcm| session.encrypt(&Mechanism::AesGcm(gcm), handle, plaintext));
@@ -186,15 +189,16 @@ fn decrypt(
     session.decrypt(&mechanism, handle, ciphertext).map(Secret::new)
 }
 
-/// Tokens return different codes for changed data, even general errors.
+/// Returns `true` if `error` may be an authentication failure. HSMs report those with various
+/// codes, including generic ones.
 const fn may_be_forged(error: &Error) -> bool {
     use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
     let Error::Pkcs11(code, _) = error else { return false };
     matches!(code, GeneralError | FunctionFailed | EncryptedDataInvalid | EncryptedDataLenRange)
 }
 
-/// Whether the key can decrypt what it has just encrypted. Then the other data is wrong, not the
-/// connection.
+/// Tests the key with a round trip. If that works, a failed decryption was caused by the data
+/// rather than the connection.
 fn key_works(session: &Session, handle: ObjectHandle, id: Uuid) -> Result<bool, AttemptError> {
     let authenticated = authenticated_data(id, b"whether the key works");
     let (nonce, ciphertext) = encrypt(session, handle, &authenticated, &[0; 16])?;
@@ -207,7 +211,7 @@ fn secret_keys_labeled(session: &Session, label: &str) -> Result<Vec<ObjectHandl
     session.find_objects(&template).map_err(AttemptError::call("C_FindObjects"))
 }
 
-/// The authenticated data: this module's purpose, the key's id and the caller's context.
+/// Builds the GCM associated data: a domain separator, the key ID and the caller's context.
 fn authenticated_data(id: Uuid, aad: &[u8]) -> Vec<u8> {
     [b"strongroom/token-sealed/v1\0".as_slice(), id.as_bytes(), aad].concat()
 }

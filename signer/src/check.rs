@@ -1,5 +1,8 @@
-//! Decides whether this signer may sign an attempt. [`chains::check`] checks what the transaction
-//! does.
+//! Checks that this signer may sign an *attempt*: one candidate transaction for a transfer, such as
+//! the original, a fee bump or a cancellation.
+//!
+//! The input is a [`SignableAttempt`], which the signer's own copy of the event log has authorized.
+//! [`chains::check`] verifies that the transaction does exactly what was approved.
 
 use strongroom_chains::{
     self as chains, ConflictSet, Sender, SignedTx, SigningPayload, TransactionError,
@@ -10,32 +13,45 @@ use strongroom_domain::{
     audit::SignableAttempt, key::ActiveKey, transfer::ReturnPurpose,
 };
 
-/// An attempt that was approved, and whose transaction does exactly what was approved. Only
-/// [`check`] creates this type.
+/// An approved attempt whose transaction does exactly what was approved. Obtain it only from
+/// [`check`].
 pub struct CheckedAttempt {
+    /// The transfer that this attempt belongs to.
     pub transfer: TransferId,
-    /// The members if it is a batch's, also for a cancellation. That frees their money, so it must exclude whatever else
-    /// may have paid them.
+    /// The member withdrawals, if the transfer is a batch.
+    ///
+    /// This is also set for a cancellation, which unlocks their funds and so must conflict with
+    /// anything else that may have paid them.
     pub members: Vec<TransferId>,
+    /// The attempt's number within the transfer.
     pub attempt: u32,
+    /// The network that the transaction is for.
     pub network: Network,
+    /// The signers selected for this attempt, including this one.
     pub signers: Vec<SignerId>,
+    /// The key that signs.
     pub key: KeyId,
-    /// The key's state in the log.
+    /// The key's state according to the log.
     pub active: ActiveKey,
-    /// On account networks, the wallet's address that pays.
+    /// The derivation path of the sending address, on account-based networks.
     pub from: AddressPath,
     /// The unsigned transaction.
     pub bytes: Bytes,
     /// The messages that this signer signs.
     pub payloads: Vec<SigningPayload>,
-    /// Shows which other attempts can't take effect together with this one.
+    /// Determines which other attempts are mutually exclusive with this one on chain.
     pub conflict_set: ConflictSet,
     /// Whether the attempt is a cancellation.
     pub cancels: bool,
 }
 
-/// Checks an attempt that the log authorizes. `me` is this signer, and `now` the time on its clock.
+/// Checks an attempt that the log authorizes. `me` is this signer, and `now` is the time on its own
+/// clock.
+///
+/// # Errors
+///
+/// [`ErrorCode::SignerNotInSet`] if the attempt is for other signers, or the refusal from
+/// [`chains::check`].
 pub fn check(
     authorized: &SignableAttempt<'_>,
     me: SignerId,
@@ -65,7 +81,7 @@ pub fn check(
 }
 
 impl CheckedAttempt {
-    /// Adds the key's signatures to the transaction, and verifies each one.
+    /// Verifies each signature, and combines them with the unsigned transaction.
     pub fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, TransactionError> {
         let sender = Sender { network: self.network, key: &self.active, from: self.from };
         chains::family(self.network)?.assemble(sender, &self.bytes, signatures)

@@ -1,4 +1,7 @@
-//! Reads `signer.toml`. Secrets are never in it, only the paths of their files.
+//! Parses `signer.toml`, the configuration of a networked signer and its operator commands.
+//!
+//! The file never contains secrets, only the paths of files that do. Air-gapped signers don't use
+//! it.
 
 use std::{
     net::SocketAddr,
@@ -9,22 +12,25 @@ use crate::Failure;
 use serde::Deserialize;
 use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, Sealing, VaultConfig};
 
+/// The contents of `signer.toml`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// The server connects to this address.
+    /// The address on which the signer accepts connections from the server.
     pub listen: SocketAddr,
-    /// The directory with everything that the signer stores.
+    /// The data directory, which holds everything that the signer stores.
     pub data: PathBuf,
-    /// The key that encrypts the signer's files.
+    /// The key that encrypts the signer's files at rest.
     pub sealing: Sealing,
+    /// The HSM that holds signing keys or the sealing key, if any.
     pub hsm: Option<HsmConfig>,
-    /// The only address that a signer connects to.
+    /// The Vault that holds keys, if any. This is the signer's only outbound connection.
     pub vault: Option<VaultConfig>,
 }
 
 impl Config {
-    /// Relative paths in the file are relative to the working directory.
+    /// Reads and validates the file. Relative paths in it are resolved against the working
+    /// directory.
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let name = path.display();
         let text =
@@ -45,7 +51,7 @@ impl Config {
         }
     }
 
-    /// The token and the Vault that hold this signer's keys.
+    /// Opens the configured HSM and Vault.
     pub fn key_stores(&self) -> Result<KeyStores, KeyStoresError> {
         KeyStores::open(&self.data, self.hsm.as_ref(), self.vault.as_ref())
     }

@@ -1,6 +1,8 @@
-//! A cosigner's master key (BIP 32) for multisig wallets, in a signer or on an offline host. A
-//! wallet's *descriptor* is a text with the public keys of all cosigners and the number of signatures
-//! that it needs. The key only signs if the descriptor contains its whole extended public key.
+//! A multisig cosigner's BIP 32 master key, as used by signers and by `strongroom-signer offline`.
+//!
+//! A wallet's output descriptor lists every cosigner's public key and the threshold. A cosigner's
+//! *place* is its index in that list. The key signs only if the descriptor contains its full
+//! extended public key.
 
 use std::path::Path;
 
@@ -24,28 +26,37 @@ use crate::shares::{ShareError, ShareName};
 /// BIP 32 requires 16 to 64 bytes.
 const SEED_BYTES: usize = 64;
 
+/// The reason why a cosigner could not derive a key or sign.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum CosignerError {
+    /// BIP 32 derivation failed.
     #[error(transparent)]
     Derivation(#[from] bip32::Error),
+    /// The account path is malformed, empty or too deep.
     #[error(
         "`{path}` is not an account's derivation path: expected for example `48h/2h/0h/2h` (BIP 48)"
     )]
     Path { path: String },
+    /// The descriptor doesn't contain this cosigner's key.
     #[error("the key with fingerprint {fingerprint} is not a cosigner of this descriptor")]
     NotCosigner { fingerprint: Fingerprint },
-    /// A bug.
+    /// A bug: the key derived for an input is not the one that the descriptor yields.
     #[error("the derived key at {path} differs from the descriptor's: nothing was signed")]
     AnotherKey { path: String },
 }
 
-/// It keeps only the seed, because the library's keys can be copied and printed.
+/// A cosigner's master key.
+///
+/// It stores only the seed and derives keys on demand, because the `bitcoin` crate's key types can
+/// be copied and printed.
 pub struct Cosigner {
     seed: Secret,
     curve: Secp256k1<SignOnly>,
 }
 
-/// A key that is wiped when it is dropped. Copies that the library leaves on the stack are not.
+/// An extended private key that is erased on drop. Copies that the library leaves on the stack are
+/// not.
 struct WipedKey(Xpriv);
 
 impl Drop for WipedKey {
@@ -56,12 +67,15 @@ impl Drop for WipedKey {
 }
 
 impl Cosigner {
+    /// Creates a cosigner from a BIP 32 seed.
     pub fn from_seed(seed: Secret) -> Self {
         Self { seed, curve: Secp256k1::signing_only() }
     }
 
-    /// Returns this signer's cosigner key for `name`. At the first call, stores its seed encrypted:
-    /// `offline_seed`, which only an offline signer has, or a new one.
+    /// Loads this signer's cosigner key for `name`, first storing its encrypted seed if there is
+    /// none.
+    ///
+    /// The new seed is `offline_seed`, which only an air-gapped signer has, or else random.
     pub fn create_or_load(
         sealer: &Sealer,
         directory: &Path,
@@ -77,17 +91,18 @@ impl Cosigner {
         Self::load(sealer, directory, name)
     }
 
-    /// Opens the key that [`Self::create_or_load`] created.
+    /// Loads the key that [`Self::create_or_load`] stored.
     pub fn load(sealer: &Sealer, directory: &Path, name: ShareName) -> Result<Self, ShareError> {
         Ok(Self::from_seed(sealer.open_file(&name.path(directory), &context(name))?))
     }
 
-    /// Descriptors name the master key by its fingerprint (BIP 32).
+    /// Returns the master key's fingerprint (BIP 32), by which descriptors identify it.
     pub fn fingerprint(&self) -> Result<Fingerprint, CosignerError> {
         Ok(self.derive(&DerivationPath::master())?.0.fingerprint(&self.curve))
     }
 
-    /// The public key of an account with its origin, as descriptors contain it.
+    /// Returns the descriptor key expression for the account at `path`: its extended public key
+    /// with key origin.
     pub fn expression(&self, path: &str) -> Result<KeyExpression, CosignerError> {
         let origin = path.parse::<DerivationPath>().ok();
         let origin = origin.filter(|origin| (1..=usize::from(u8::MAX)).contains(&origin.len()));
@@ -96,8 +111,11 @@ impl Cosigner {
         Ok(KeyExpression::Extended { fingerprint: self.fingerprint()?, origin, xpub })
     }
 
-    /// This cosigner's place in the descriptor, counted from 0, and the origin of its key. Compares
-    /// the whole extended key, because a fingerprint has only four bytes and anybody can copy it.
+    /// Returns this cosigner's zero-based index in the descriptor, and the derivation path of its
+    /// account.
+    ///
+    /// This compares the whole extended key, because a fingerprint is only four bytes and an
+    /// attacker can copy it.
     pub fn place(&self, descriptor: &Descriptor) -> Result<(usize, DerivationPath), CosignerError> {
         let own_fingerprint = self.fingerprint()?;
         for (place, key) in descriptor.keys().iter().enumerate() {
@@ -112,7 +130,8 @@ impl Cosigner {
         Err(CosignerError::NotCosigner { fingerprint: own_fingerprint })
     }
 
-    /// Signs each input with the child key of its address. The caller has checked the transaction.
+    /// Signs each input with the child key of its address. The caller must have checked the
+    /// transaction.
     pub fn sign(&self, unsigned: &UnsignedTx) -> Result<PartialSignatures, CosignerError> {
         let (place, origin) = self.place(unsigned.descriptor())?;
         let account = self.derive(&origin)?;
@@ -136,7 +155,7 @@ impl Cosigner {
         Ok(PartialSignatures { place, signatures })
     }
 
-    /// Signs a proof of possession, with a child key that no address uses.
+    /// Signs a proof of possession with a child key that no address uses.
     pub fn prove(
         &self,
         descriptor: &Descriptor,
@@ -158,7 +177,7 @@ impl Cosigner {
         let secret = &key.0.private_key;
         let message = Message::from_digest(digest);
         match script_type {
-            // Deterministic nonces (RFC 6979). The library makes s low.
+            // The library uses deterministic nonces (RFC 6979) and produces a low s.
             ScriptType::P2wsh => self.curve.sign_ecdsa(&message, secret).serialize_compact(),
             ScriptType::P2tr => {
                 let mut pair = Keypair::from_secret_key(&self.curve, secret);
@@ -170,6 +189,7 @@ impl Cosigner {
     }
 }
 
+/// Returns the encryption context that binds a stored seed to its key, signer and epoch.
 fn context(name: ShareName) -> String {
     let ShareName { key, signer, epoch } = name;
     format!("strongroom/cosigner-seed/v1 key:{key} signer:{signer} epoch:{epoch}")

@@ -1,5 +1,7 @@
-//! Gets a proof that the signer runs in an SGX enclave, from the files that Gramine offers there. The signer
-//! only passes it on, and `strongroom-replay enclaves` verifies it (`docs/operate/enclave.md`).
+//! SGX remote attestation through Gramine's `/dev/attestation` pseudo-files.
+//!
+//! A signer in an enclave attaches a quote to its build report. It doesn't verify the quote itself;
+//! `strongroom-replay enclaves` does (`docs/operate/enclave.md`).
 
 use std::{
     fs, io,
@@ -11,22 +13,26 @@ use strongroom_domain::{Bytes, Digest};
 
 const ATTESTATION_DIRECTORY: &str = "/dev/attestation";
 
-/// Gramine keeps one value of report data for all threads, so only one at a time may ask for a proof.
+/// Serializes quote requests, because Gramine keeps a single report data value for all threads.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Why a signer in an enclave got no proof.
+/// Why a signer in an enclave couldn't obtain a quote.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
 pub enum EnclaveError {
+    /// One of Gramine's attestation files couldn't be read or written.
     #[error(
-        "can't get the enclave's proof, because {ATTESTATION_DIRECTORY}/{file} fails: {source}"
+        "can't get a remote attestation quote: {ATTESTATION_DIRECTORY}/{file}: {source}"
     )]
     File { file: &'static str, source: io::Error },
-    #[error("the enclave's attestation is {0:?}: set sgx.remote_attestation to \"dcap\"")]
+    /// The enclave is configured for an attestation type other than DCAP.
+    #[error("unsupported attestation type {0:?}: set sgx.remote_attestation to \"dcap\"")]
     OtherType(String),
 }
 
-/// Returns a proof (an SGX quote) with the SHA-256 of `message`. Returns `None` outside of an enclave, and
-/// if its manifest turns attestation off.
+/// Returns an SGX quote whose report data contains the SHA-256 of `message`.
+///
+/// Returns `None` outside an enclave, or if the enclave's manifest disables attestation.
 pub fn proof(message: &str) -> Result<Option<Bytes>, EnclaveError> {
     proof_from(Path::new(ATTESTATION_DIRECTORY), message)
 }
@@ -42,17 +48,18 @@ fn proof_from(directory: &Path, message: &str) -> Result<Option<Bytes>, EnclaveE
         "none" => return Ok(None),
         other => return Err(EnclaveError::OtherType(other.to_owned())),
     }
-    // Report data has 64 bytes, so zeros follow the hash.
+    // Report data is 64 bytes long, so pad the hash with zeros.
     let report_data = [Digest::sha256(message.as_bytes()).0, [0; 32]].concat();
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    // Gramine takes the data when the file is closed, which `write` does before it returns.
+    // Gramine applies the data when the file is closed, which `write` does before it returns.
     fs::write(directory.join("user_report_data"), report_data)
         .map_err(failed("user_report_data"))?;
     let quote = fs::read(directory.join("quote")).map_err(failed("quote"))?;
     Ok(Some(Bytes(quote)))
 }
 
-/// A directory stands in for Gramine's files, so these tests show only what the signer reads and writes.
+/// A temporary directory stands in for Gramine, so these tests cover only what the signer reads and
+/// writes.
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,9 +1,12 @@
-//! Remembers which log entry each request relies on, such as the last one about a transfer. Enough
-//! witnesses must have cosigned it before the request is carried out, so that a compromised server can't
-//! invent it for this signer alone.
+//! Tracks the log entry that each kind of signer request depends on.
 //!
-//! Position 0 means that there is no such entry. Then the log's state has no reason for the request
-//! either, and `crate::handlers` refuses it.
+//! The follower updates [`RequiredPositions`] as it applies entries. Before serving a request,
+//! [`crate::handlers`] requires that enough witnesses have cosigned the entry at that position,
+//! such as a transfer's latest attempt. A compromised server therefore can't fabricate the entry
+//! for this signer alone.
+//!
+//! Position 0 means that there is no such entry. In that case the state doesn't justify the request
+//! either, and the handler refuses it. A *share change* is a refresh or reshare of an MPC key.
 
 use std::collections::BTreeMap;
 
@@ -14,36 +17,38 @@ use strongroom_domain::{
     transfer::TransferEvent,
 };
 
-/// For each kind of request: the position of the entry that it relies on.
+/// For each kind of request, the position of the log entry that must be witnessed first.
 #[derive(Default, Serialize, Deserialize)]
 pub struct RequiredPositions {
-    /// For each open transfer: its last attempt or other change.
+    /// Per open transfer: its latest attempt, or other event that affects what may be signed.
     transfers: BTreeMap<TransferId, u64>,
+    /// Per key whose generation ceremony is in progress.
     ceremonies: BTreeMap<KeyId, Ceremony>,
-    /// For each key whose shares are changing.
+    /// Per key whose share change is in progress.
     changes: BTreeMap<KeyId, Ceremony>,
-    /// For each key: the entry with which its shares came into use or its quarantine ended. A new
-    /// proof of possession relies on it.
+    /// Per key: the entry that activated its current shares or ended its quarantine. A new proof of
+    /// possession depends on it.
     proofs: BTreeMap<KeyId, u64>,
-    /// For each key whose shares were ever changed: the last entry about a change.
+    /// Per key that ever had a share change: the latest entry that started or ended one.
     shares: BTreeMap<KeyId, u64>,
-    /// For each key: its last valid proof of possession.
+    /// Per key: its latest proof of possession, if that is valid.
     proven: BTreeMap<KeyId, u64>,
-    /// The last entry in which a proof of reserves names what clients are owed, or blocks.
+    /// The latest entry in which a proof of reserves fixes the client liabilities or the blocks.
     reserves: u64,
 }
 
+/// The positions that the rounds of a ceremony depend on.
 #[derive(Default, Serialize, Deserialize)]
 struct Ceremony {
     /// The position of the entry that requested or approved the ceremony.
     begun: u64,
-    /// The position of the last broadcast in the log, or [`Self::begun`]. Broadcasts go through the
-    /// log, so that all participants get the same ones.
+    /// The position of the latest broadcast, or [`Self::begun`] if there is none. Broadcasts go
+    /// through the log so that all participants see the same ones.
     dealt: u64,
 }
 
 impl RequiredPositions {
-    /// Reads an event of a verified entry. `state` is the one after it.
+    /// Updates the positions for one event of a verified entry. `state` already includes the event.
     pub fn note(&mut self, recorded: RecordedEvent<'_>, state: &State) {
         let position = recorded.head.position.get();
         if let (Stream::Transfer(id), Event::Transfer(event)) = (recorded.stream, recorded.event) {
@@ -73,7 +78,7 @@ impl RequiredPositions {
                 self.proven.insert(id, position);
             }
             Err(error) => {
-                // An older proof was made with other shares.
+                // Any earlier proof was made with different shares, so it no longer counts.
                 self.proven.remove(&id);
                 tracing::error!(key = %id, position, %error, "the log contains an invalid proof of possession");
             }
@@ -146,7 +151,8 @@ impl RequiredPositions {
             KeyEvent::EpochAdvanced(_) | KeyEvent::ChangeFailed(_) => {
                 self.changes.remove(&id);
             }
-            // Confirmations of other participants don't matter for this signer's part.
+            // These events, such as other participants' confirmations, don't affect this signer's
+            // rounds.
             KeyEvent::Confirmed(_)
             | KeyEvent::EpochConfirmed(_)
             | KeyEvent::Released(_)
@@ -165,42 +171,43 @@ impl RequiredPositions {
         }
     }
 
-    /// The last entry about a transfer, or 0 if there is nothing to sign.
+    /// Returns the position that signing for a transfer depends on, or 0 if there is nothing to
+    /// sign.
     pub fn for_transfer(&self, id: TransferId) -> u64 {
         self.transfers.get(&id).copied().unwrap_or_default()
     }
 
-    /// The entry that a proof of possession relies on.
+    /// Returns the position that a new proof of possession depends on.
     pub(crate) fn for_proof_of_possession(&self, id: KeyId) -> u64 {
         self.proofs.get(&id).copied().unwrap_or_default()
     }
 
-    /// The entry that a key's signature in a proof of reserves relies on.
+    /// Returns the position that a key's signature in a proof of reserves depends on.
     pub(crate) const fn for_reserves(&self) -> u64 {
         self.reserves
     }
 
-    /// The entry that the first round of a ceremony relies on.
+    /// Returns the position that round 1 of a key generation depends on.
     pub(crate) fn for_ceremony_start(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.begun)
     }
 
-    /// The entry that the later rounds of a ceremony rely on.
+    /// Returns the position that the later rounds of a key generation depend on.
     pub(crate) fn for_ceremony_rounds(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.dealt)
     }
 
-    /// The last entry about a change of the key's shares. `None` if they never changed.
+    /// Returns the position of the latest entry that started or ended a share change of the key.
     pub(crate) fn last_share_change(&self, id: KeyId) -> Option<u64> {
         self.shares.get(&id).copied()
     }
 
-    /// The last valid proof of possession of a key.
+    /// Returns the position of the key's latest proof of possession, if that is valid.
     pub(crate) fn last_proof_of_possession(&self, id: KeyId) -> Option<u64> {
         self.proven.get(&id).copied()
     }
 
-    /// The entry that a round of a change of shares relies on.
+    /// Returns the position that the given round of a share change depends on.
     pub(crate) fn for_change(&self, id: KeyId, round: u16) -> u64 {
         let position = |change: &Ceremony| if round <= 1 { change.begun } else { change.dealt };
         self.changes.get(&id).map_or(0, position)

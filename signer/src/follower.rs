@@ -1,9 +1,14 @@
-//! Follows the log: verifies, audits and applies the entries that the server sends. Every entry
-//! must continue what was verified before, back to the pinned genesis.
+//! The signer's log follower, which verifies, applies and stores the entries sent by the server.
 //!
-//! An entry with a wrong hash or date is refused, and the server can send another one. After one
-//! that breaks a rule, this signer stops following the log, because a part of it may have been
-//! applied already.
+//! [`crate::handlers`] feeds it entries and reads from it the state that authorizes each request.
+//! Every entry must extend the verified hash chain, which starts at the genesis hash that the
+//! operator pinned. Entries are stored in the *log copy*, and the signer's *journal* records how
+//! far that copy must reach. A *witness* cosigns checkpoints of the log. An entry's *arrival* is
+//! the time by which this signer knows it existed; time locks also count from then
+//! ([`crate::arrivals`]).
+//!
+//! An entry with a wrong hash or timestamp is refused, and the server may send another. An entry
+//! that violates a domain rule halts the follower, because it may already be partially applied.
 
 use std::{fs::File, io::BufReader, path::Path};
 
@@ -35,46 +40,49 @@ use crate::{
     witness_progress::WitnessProgress,
 };
 
-/// How many seconds an entry's or a cosignature's time may be ahead of this signer's clock.
+/// How many seconds an entry's or a cosignature's timestamp may be ahead of this signer's clock.
 pub(crate) const SKEW_S: u64 = 60;
 
-/// When more verified bytes than this are in memory, they are written to disk.
+/// Verified entries are flushed to disk once they exceed this many bytes in memory.
 const MAX_UNWRITTEN_BYTES: usize = 1024 * 1024;
 
+/// Why the follower couldn't be opened or couldn't accept entries.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum FollowError {
-    /// The entries are refused. Everything before them still counts.
+    /// An entry was refused. All entries before it remain valid.
     #[error(transparent)]
     Refused(#[from] Refusal),
+    /// The log copy is unreadable or corrupt.
     #[error(transparent)]
     Copy(#[from] LogCopyError),
     /// The log copy lacks entries that this signer cosigned.
     #[error("this signer cosigned {cosigned} entries, but its copy of the log has only {copied}")]
     Shorter { cosigned: u64, copied: u64 },
-    /// The snapshot is of another log, or newer than the copy.
+    /// The snapshot belongs to a different log, or is ahead of the log copy.
     #[error("the snapshot's last entry, number {0}, is not in this signer's copy of the log")]
     Snapshot(Position),
-    /// An entry broke a rule after it was applied.
+    /// The follower has halted, for example because an entry violated a rule or a write failed.
     #[error(
-        "this signer doesn't follow the log any more: {0}. Restart it to continue from the disk"
+        "this signer has stopped following the log: {0}. Restart it to resume from disk"
     )]
     Halted(String),
 }
 
-/// What the journal says about the log.
+/// What the signer's journal records about the log. The log copy is checked against it at startup.
 #[derive(Clone, Debug, Default)]
 pub struct JournalState {
     /// The last entry that the journal records as verified. The log copy must reach it.
     pub acknowledged: Head,
-    /// The tree that this signer cosigned last, as a witness.
+    /// The tree head that this signer last cosigned as a witness.
     pub cosigned: Option<TreeHead>,
-    /// The entry that must follow where the log was rolled back.
+    /// The last accepted rollback, which must be the next entry after the rollback point.
     pub rolled_back: Option<LogRolledBack>,
     /// When entries arrived at this signer.
     pub arrivals: KnownArrivals,
 }
 
-/// What follows from the log's entries so far. A snapshot contains exactly this.
+/// The state derived from the entries so far, which is exactly the content of a snapshot.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ReplayedState {
     audited: VerifiedState,
@@ -82,11 +90,11 @@ pub struct ReplayedState {
     arrivals: Arrivals,
 }
 
-/// The verified copy of the log, and the state that results from it.
+/// The verified log copy and the state derived from it.
 pub struct Follower {
     copy: LogCopy,
     replayed: ReplayedState,
-    /// The last entry in the newest snapshot. The next start applies only the entries after it.
+    /// The last entry in the latest snapshot. The next startup applies only the entries after it.
     snapshot_end: Position,
     roots: Roots,
     /// The newest cosignature of each witness.
@@ -95,14 +103,19 @@ pub struct Follower {
     rolled_back: Option<LogRolledBack>,
     pinned: TrustAnchor,
     unwritten_bytes: usize,
-    /// Why this signer doesn't follow the log any more.
+    /// Why the follower halted, if it has.
     halted: Option<String>,
 }
 
 impl Follower {
-    /// Verifies the copy's hashes from its first entry on. The rules are applied again only to the
-    /// entries after the snapshot, or to all if there is none. A snapshot of
-    /// another log, or with entries that the copy lacks, is ignored.
+    /// Opens the log copy at `path` and rebuilds the state from it.
+    ///
+    /// Hashes are verified from the first entry, but only the entries after `snapshot` are applied
+    /// again. A snapshot of a different log, or one that is ahead of the copy, is ignored.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the copy is unreadable or invalid, or contradicts `journal` or `pinned`.
     pub fn open(
         path: &Path,
         journal: JournalState,
@@ -113,7 +126,7 @@ impl Follower {
         if let Some(snapshot) = snapshot {
             match Self::replay_copy(path, journal.clone(), pinned.clone(), now, snapshot) {
                 Err(error @ FollowError::Snapshot(_)) => {
-                    tracing::warn!("{error}, so this signer applies its whole log again");
+                    tracing::warn!("{error}; replaying the whole log instead");
                 }
                 opened => return opened,
             }
@@ -121,15 +134,15 @@ impl Follower {
         Self::replay_copy(path, journal, pinned, now, ReplayedState::default())
     }
 
-    /// Reads the whole copy, and applies the entries that `replayed` doesn't include.
+    /// Reads the whole copy and applies the entries that `replayed` doesn't include yet.
     ///
-    /// | entries | besides verifying their hashes, this signer |
+    /// | entries | work besides verifying hashes |
     /// |---|---|
-    /// | up to the snapshot's last one | does nothing, because `replayed` includes them |
-    /// | from there to `acknowledged` | applies the rules. It has checked addresses and transactions before |
-    /// | after both | applies the rules, and checks addresses and transactions, as for new entries |
+    /// | up to the end of the snapshot | none: `replayed` includes them |
+    /// | from there to `acknowledged` | apply the rules; addresses and transactions were checked before |
+    /// | after both | apply the rules and check addresses and transactions, as for new entries |
     ///
-    /// In whichever range the `cosigned` tree ends, the copy must have the same root there.
+    /// Wherever the `cosigned` tree ends, the copy must have the same root at that size.
     fn replay_copy(
         path: &Path,
         journal: JournalState,
@@ -138,12 +151,13 @@ impl Follower {
         mut replayed: ReplayedState,
     ) -> Result<Self, FollowError> {
         let JournalState { acknowledged, cosigned, rolled_back, arrivals } = journal;
-        // Waiting times can count from an entry's arrival. The journal's times are loaded first, because
-        // otherwise each entry of the copy would seem to arrive now, and they would begin again.
+        // Time locks can count from an entry's arrival. Load the journal's times first; otherwise
+        // every entry in the copy would appear to arrive now, and its time lock would restart.
         replayed.arrivals = replayed.arrivals.recall(arrivals);
         let snapshot_head = replayed.audited.head();
         let mut roots = Roots::default();
-        // The copy's entry at the snapshot's end. If it is another one, the snapshot is of another log.
+        // The copy's entry at the snapshot's position. A mismatch means the snapshot is of another
+        // log.
         let mut copy_at_snapshot = Head::default();
         let opened = LogCopy::open(path, acknowledged, |entry, leaf, payload| {
             roots.push(leaf);
@@ -158,24 +172,25 @@ impl Follower {
                 check_genesis(&recorded, &pinned).map_err(|refusal| refusal.to_string())?;
                 check_rollback(&recorded, rolled_back.as_ref())
                     .map_err(|refusal| refusal.to_string())?;
-                // The addresses and transactions up to the acknowledged entry were checked earlier.
+                // Addresses and transactions up to the acknowledged entry were checked before the
+                // restart.
                 let is_new = entry.position > acknowledged.position;
                 let trust = if is_new { Trust::Nothing } else { Trust::Content };
                 let applied = replayed.apply(&recorded, trust, pinned.signer, now);
                 applied.map_err(|violation| violation.to_string())?;
             }
-            // The copy must have the same entries as when this signer cosigned them.
+            // The copy must still contain the entries that this signer cosigned.
             match cosigned {
                 Some(tree) if tree.size == roots.head().size => check_cosigned(tree, &roots),
                 Some(_) | None => Ok(()),
             }
         });
-        // This comes before other errors, because `open` can then try again without the snapshot.
+        // Takes precedence over other errors, so that `open` can retry without the snapshot.
         if copy_at_snapshot != snapshot_head {
             return Err(FollowError::Snapshot(snapshot_head.position));
         }
         let opened = opened?;
-        // The journal's times were only for the copy. Later entries arrive when they are received.
+        // The journal's times apply only to the copy. Later entries arrive when they are received.
         replayed.arrivals.opened();
         if let Some(tree) = cosigned.filter(|tree| tree.size > roots.head().size) {
             return Err(FollowError::Shorter { cosigned: tree.size, copied: roots.head().size });
@@ -199,38 +214,40 @@ impl Follower {
         })
     }
 
-    /// The state that a snapshot must contain. Fails after an entry has broken a rule.
+    /// Returns the state to store in a snapshot. Fails if the follower has halted.
     pub fn replayed(&self) -> Result<&ReplayedState, FollowError> {
         self.check_running()?;
         Ok(&self.replayed)
     }
 
-    /// The number of entries that were applied after the newest snapshot. The next start must apply them again.
+    /// Returns how many entries follow the latest snapshot. The next startup must apply them again.
     pub const fn applied(&self) -> u64 {
         self.head().position.get().saturating_sub(self.snapshot_end.get())
     }
 
-    /// Notes that a snapshot was written.
+    /// Records that a snapshot was written at the current head.
     pub(crate) const fn saved(&mut self) {
         self.snapshot_end = self.head().position;
     }
 
+    /// Returns the genesis hash and the signer keys that the log is checked against.
     pub const fn pinned(&self) -> &TrustAnchor {
         &self.pinned
     }
 
-    /// The audited log. Fails after an entry has broken a rule.
+    /// Returns the verified state. Fails if the follower has halted.
     pub fn audited(&self) -> Result<&VerifiedState, FollowError> {
         self.check_running()?;
         Ok(&self.replayed.audited)
     }
 
-    /// The last verified entry.
+    /// Returns the position and hash of the last verified entry.
     pub const fn head(&self) -> Head {
         self.replayed.audited.head()
     }
 
-    /// Whether the log's key signed the last verified entry, under the name that the log has there.
+    /// Returns whether `signed` is the log key's signature of the current head, under the log's
+    /// current name. The name changes with each rollback.
     pub fn ends_with(&self, signed: &SignedHead) -> bool {
         let Ok(audited) = self.audited() else { return false };
         signed.head == self.head()
@@ -239,10 +256,10 @@ impl Follower {
             })
     }
 
-    /// Returns the verified entries after a position, as many as fit into one message.
+    /// Returns the verified entries after position `after`, as many as fit in one message.
     pub fn entries_after(&mut self, after: u64) -> Result<Vec<LogEntry>, FollowError> {
         self.commit()?;
-        // Verified entries and their payloads are JSON, so no byte is replaced.
+        // Verified entries and payloads are JSON, so the conversion loses nothing.
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let page = self.copy.page_after(after)?.into_iter();
         Ok(page
@@ -250,9 +267,16 @@ impl Follower {
             .collect())
     }
 
-    /// Verifies and applies further entries, up to the first invalid one. Returns the transfers
-    /// that ended. The entries are on disk after [`Self::commit`], or when they exceed
-    /// [`MAX_UNWRITTEN_BYTES`].
+    /// Verifies and applies new entries, and returns the transfers that they ended.
+    ///
+    /// The entries are durable only after [`Self::commit`], which also runs automatically once more
+    /// than 1 MiB is buffered.
+    ///
+    /// # Errors
+    ///
+    /// Stops at the first invalid entry; those before it stay applied. After
+    /// [`FollowError::Refused`] the caller may send another entry, but [`FollowError::Halted`]
+    /// requires a restart.
     pub fn extend(
         &mut self,
         entries: &[LogEntry],
@@ -275,8 +299,8 @@ impl Follower {
         Ok(ended)
     }
 
-    /// Adds an entry to the copy, if its hashes and its time are right, and it agrees with what this
-    /// signer's operator pinned. Another entry is refused and changes nothing.
+    /// Stages an entry in the copy if its hashes and timestamp are valid and it agrees with what
+    /// the operator pinned. A refused entry changes nothing.
     fn verify(
         &mut self,
         entry: &[u8],
@@ -295,7 +319,7 @@ impl Follower {
         }
         check_genesis(&recorded, &self.pinned)?;
         check_rollback(&recorded, self.rolled_back.as_ref())?;
-        // Last, because this adds the entry to the copy.
+        // Must come last, because it stages the entry in the copy.
         match self.copy.verify(entry, payload) {
             Ok(_) => Ok(recorded),
             Err(LogCopyError::Chain(error)) => Err(fork(error.to_string()).into()),
@@ -303,8 +327,8 @@ impl Follower {
         }
     }
 
-    /// Applies a verified entry. If it breaks a rule, this signer stops following the log, because the
-    /// state may contain a part of the entry.
+    /// Applies a verified entry. A rule violation halts the follower, because the state may already
+    /// contain part of the entry.
     fn apply(
         &mut self,
         recorded: &RecordedEntry,
@@ -321,23 +345,27 @@ impl Follower {
         Ok(())
     }
 
-    /// The times at which entries that start a waiting time arrived.
+    /// Returns the arrival times of the entries that start a waiting period, such as a time lock.
     pub const fn arrivals(&self) -> &Arrivals {
         &self.replayed.arrivals
     }
 
-    /// Notes that most witnesses had cosigned the entries up to the mark's position by its time.
-    /// That proves that they existed then, so their waiting times count from then, even if they arrived
-    /// here later. Returns whether the start of any waiting time moved.
+    /// Records that a majority of witnesses had cosigned up to the mark's position by the mark's
+    /// time.
+    ///
+    /// This proves that those entries existed by then, so their waiting periods count from that
+    /// time even if they reached this signer later. Returns whether any waiting period's start
+    /// moved.
     pub fn prove(&mut self, mark: ArrivalMark) -> bool {
         self.replayed.arrivals.prove(mark)
     }
 
-    /// Arrival times that aren't in the journal yet.
+    /// Takes the arrival times that haven't been written to the journal yet.
     pub(crate) fn unwritten_arrivals(&mut self) -> Vec<Arrival> {
         self.replayed.arrivals.unwritten()
     }
 
+    /// Returns the log's recent Merkle roots, for comparison with checkpoints.
     pub const fn roots(&self) -> &Roots {
         &self.roots
     }
@@ -349,13 +377,13 @@ impl Follower {
             .is_some_and(|rolled_back| rolled_back.rollback.from == self.head())
     }
 
-    /// The entries that each request relies on.
+    /// Returns the log positions that must be witnessed before each kind of request is served.
     pub const fn evidence(&self) -> &RequiredPositions {
         &self.replayed.evidence
     }
 
-    /// Notes a valid checkpoint of this log. Returns how many entries more than half of the
-    /// witnesses have cosigned.
+    /// Records the cosignatures of a checkpoint that the caller has matched against this log.
+    /// Returns how many entries a majority of witnesses have cosigned.
     pub(crate) fn accept_checkpoint(
         &mut self,
         counting: &WitnessedCheckpoint,
@@ -363,22 +391,23 @@ impl Follower {
     ) -> Result<u64, FollowError> {
         self.check_running()?;
         self.witness_progress.note(counting.head().size, counting.cosigners(), now);
-        // Any two checkpoints have 1 witness in common if each has more than half of them.
+        // An overlap of 1 is a majority: any two majorities have a witness in common.
         let majority = self.replayed.audited.state().governance.in_force()?.cosignatures(1);
         Ok(self.witness_progress.size(majority))
     }
 
-    /// Checks that enough witnesses have cosigned the entry, however long ago. `overlap` is how
-    /// many witnesses any two checkpoints must have in common: `State::overlap` of the key, or 1 if no
-    /// key is used. Two different logs can only both have enough cosignatures if that many witnesses
-    /// cheat.
+    /// Requires that enough witnesses have cosigned the entry at `position`, however long ago.
+    ///
+    /// `overlap` is how many witnesses any two checkpoints must have in common: [`State::overlap`]
+    /// of the key, or 1 if no key is used. Two diverging logs can both collect enough cosignatures
+    /// only if that many witnesses equivocate.
     pub fn require_cosigned(&self, position: u64, overlap: u16) -> Result<(), Refusal> {
         let governance = self.replayed.audited.state().governance.in_force()?;
         self.witness_progress.require_witnesses(position, governance.cosignatures(overlap))
     }
 
-    /// Like [`Self::require_cosigned`], but the cosignatures must be recent. Needed before a key is
-    /// created or used.
+    /// Like [`Self::require_cosigned`], but the cosignatures must also be recent. Required before a
+    /// key is created or used.
     pub(crate) fn require_recently_cosigned(
         &self,
         position: u64,
@@ -386,7 +415,7 @@ impl Follower {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         let governance = self.replayed.audited.state().governance.in_force()?;
-        // An offline signer only gets cosignatures when custodians visit it.
+        // An air-gapped signer receives cosignatures only during offline sessions.
         let max_age_s = if governance.is_offline(self.pinned.signer) {
             governance.policy.offline_sessions().max_age_s
         } else {
@@ -400,7 +429,8 @@ impl Follower {
         )
     }
 
-    /// Writes verified entries to disk. Returns the head that the journal may acknowledge.
+    /// Makes all verified entries durable, and returns the head that the journal may acknowledge. A
+    /// failed write halts the follower.
     pub fn commit(&mut self) -> Result<Head, FollowError> {
         self.check_running()?;
         match self.copy.commit() {
@@ -412,12 +442,13 @@ impl Follower {
         }
     }
 
-    /// Fails if a write to the copy has failed.
+    /// Fails if an earlier write to the log copy has failed.
     pub const fn check_writable(&self) -> Result<(), LogCopyError> {
         self.copy.running()
     }
 
-    /// Stops following the log, because the state in memory may be inconsistent.
+    /// Halts the follower until the next restart. Call it when the in-memory state can't be
+    /// trusted.
     pub fn stop(&mut self, reason: &str) {
         if self.halted.is_none() {
             self.halt(reason.to_owned());
@@ -429,22 +460,25 @@ impl Follower {
     }
 
     fn halt(&mut self, reason: String) -> FollowError {
-        tracing::error!(reason, "this signer doesn't follow the log any more");
+        tracing::error!(reason, "this signer has stopped following the log");
         self.halted = Some(reason.clone());
         FollowError::Halted(reason)
     }
 }
 
-/// What a signer needn't verify about an entry.
+/// Which checks of an entry may be skipped.
 #[derive(Clone, Copy)]
 enum Trust {
+    /// Verify everything.
     Nothing,
-    /// Its addresses, transactions and signatures, because this signer accepted the entry before it restarted.
+    /// Skip addresses, transactions and signatures: this signer accepted the entry before it
+    /// restarted.
     Content,
 }
 
 impl ReplayedState {
-    /// Applies an entry, if it is valid.
+    /// Validates and applies an entry, updating the required positions and arrival times for each
+    /// event.
     fn apply(
         &mut self,
         recorded: &RecordedEntry,
@@ -464,13 +498,14 @@ impl ReplayedState {
     }
 }
 
-/// Reads the copy in a signer's directory without locking it, up to its last complete entry, because the signer may be
-/// writing the next one. Verifies it from the pinned first entry on, and applies every rule.
+/// Reads and fully verifies the log copy in a signer's directory, starting at the pinned genesis.
 ///
-/// Without the journal, an older copy of the file isn't noticed. So callers must show up to which
-/// entry their response is valid.
+/// Takes no lock, so it works while the signer runs. It stops at the last complete entry, because
+/// the signer may be writing the next one. `on_entry` is called with each accepted entry, for
+/// history that the state doesn't keep.
 ///
-/// Calls `on_entry` with each accepted entry, for history that the state doesn't keep.
+/// The journal isn't consulted, so a stale copy of the file goes undetected. Callers must therefore
+/// report the entry up to which their result is valid.
 pub fn read_copy(
     directory: &Path,
     pinned: &TrustAnchor,
@@ -495,7 +530,7 @@ pub fn read_copy(
     Ok(verifier.finish())
 }
 
-/// The transfer that an event ended, if it did.
+/// Returns the transfer that the event ends, if any.
 fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
     match (recorded.stream, recorded.event) {
         (
@@ -511,8 +546,8 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
     }
 }
 
-/// Returns whether earlier checkpoints no longer count after this event, because witnesses or the
-/// log's keys change.
+/// Returns whether the event can change the witnesses or the log's keys, which invalidates earlier
+/// checkpoints.
 fn changes_witnesses(event: &Event) -> bool {
     let Event::Governance(event) = event else { return false };
     match event {
@@ -534,8 +569,8 @@ fn fork(reason: String) -> Refusal {
     Refusal::new(ErrorCode::SignerLogFork, reason)
 }
 
-/// Decodes an entry. If that fails although the payload has the right hash, a newer server has
-/// probably written it, and this signer must be updated.
+/// Decodes an entry. If decoding fails although the payload's hash is correct, a newer server
+/// probably wrote the entry, and this signer needs an upgrade.
 pub(crate) fn read(
     entry: &EntryRef<'_>,
     payload: &[u8],
@@ -548,9 +583,10 @@ pub(crate) fn read(
     })
 }
 
-/// `is_genuine` is whether the payload has the hash that its entry commits to.
+/// Classifies an undecodable entry as a version mismatch or a fork. `is_genuine` is whether the
+/// payload matches the hash that its entry commits to.
 fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
-    // The name of an unknown stream counts as a wrong shape.
+    // An unknown stream name is reported as `Shape`.
     let is_unknown = matches!(
         error.reason,
         Unreadable::Command(_)
@@ -563,7 +599,8 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
     Refusal::new(code, error.to_string())
 }
 
-/// Fails if this signer cosigned another tree with the same size.
+/// Fails if the current root differs from that of `tree`, which this signer cosigned at the same
+/// size.
 fn check_cosigned(tree: TreeHead, roots: &Roots) -> Result<(), String> {
     let root = roots.head().root;
     if root == tree.root {

@@ -1,11 +1,16 @@
-//! The signer: a program that follows the log and holds keys. It looks up everything that it signs
-//! in the log that it verified itself. It connects to nothing except its Vault.
+//! The Strongroom signer: a service that holds wallet keys and signs only what the event log
+//! authorizes.
+//!
+//! A signer doesn't trust the server. It keeps and verifies its own copy of the log, and derives
+//! everything that it signs from that copy. It also acts as a *witness*, cosigning checkpoints of
+//! the log. The server connects to the signer, which opens no outbound connections except to its
+//! Vault.
 //!
 //! # Example
 //!
 //! ```
 //! use strongroom_domain::{SignerId, Timestamp, protocol::LogEntry};
-//! use strongroom_signer::follower::{Follower, JournalState, Pinned};
+//! use strongroom_signer::follower::{Follower, JournalState, TrustAnchor};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let log = std::fs::read_to_string("tests/life/log.jsonl")?;
@@ -16,7 +21,7 @@
 //! # let now: Timestamp = "2027-01-01T00:00:00.000000Z".parse()?;
 //! // The server sends each entry with its payload.
 //! let first = LogEntry { entry, payload };
-//! let pinned = Pinned {
+//! let pinned = TrustAnchor {
 //!     genesis: strongroom_eventlog::leaf_hash(first.entry.as_bytes()),
 //!     signer: SignerId(uuid::Uuid::from_u128(1)),
 //!     identity_key: [1; 32],
@@ -37,12 +42,14 @@
 //!
 //! # Where to start
 //!
-//! - [`handlers`]: carries out the server's requests
-//! - [`follower`]: reads and verifies the log
+//! - [`handlers`]: handles the server's requests
+//! - [`follower`]: verifies and applies the log
 //! - [`check`]: compares a transaction with what was approved
-//! - [`signing_history`]: remembers what may have been signed
-//! - [`threshold`] and [`strongroom_keystore`]: hold the keys
-//! - [`backup`]: splits a share of a key among officers
+//! - [`signing_history`]: records what may have been signed
+//! - [`threshold`] and [`strongroom_keystore`]: MPC keys and HSM keys
+//! - [`backup`]: splits a key share into backup shards for security officers
+
+#![warn(missing_docs)]
 
 pub mod airgap;
 pub mod arrivals;
@@ -73,5 +80,5 @@ pub mod threshold;
 pub mod transport;
 pub mod witness_progress;
 
-/// An error that is only shown to a user, so nobody needs to tell its kinds apart.
+/// An error that is only displayed to the user, so callers never need to match on it.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

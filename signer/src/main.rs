@@ -1,5 +1,8 @@
-//! The program `strongroom-signer`. It takes no secrets as arguments or from the environment,
-//! because other processes could see them.
+//! The `strongroom-signer` binary: argument parsing, the `serve` loop, and a few small commands.
+//! The other operator commands are in `console`.
+//!
+//! It never takes secrets from arguments or environment variables, which other processes could
+//! read.
 
 mod console;
 
@@ -29,7 +32,7 @@ use zeroizing_alloc::ZeroAlloc;
 
 use crate::console::files::{SignerConfigFile, SignerDirectory};
 
-/// A signer of Strongroom: follows the log, and signs what was approved there
+/// The Strongroom signer: verifies the event log and signs only what it authorizes
 #[derive(Parser)]
 #[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Arguments {
@@ -39,41 +42,43 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create this signer's identity and its enrollment file for the governance configuration, and a configuration if there is
-    /// none
+    /// Create this signer's identity, its enrollment file and, if missing, a configuration file
     Setup(console::setup::SetupArguments),
-    /// Create an air-gapped signer, and show its public enrollment for the governance configuration
+    /// Create an air-gapped signer and print its enrollment for the governance configuration
     Init(Init),
-    /// Pin the log that this signer follows, and its server's key
+    /// Pin the log's genesis hash and the server's TLS key
     Pin(console::setup::PinArguments),
     /// Start the signer
     Serve(SignerConfigFile),
-    /// Continue from an earlier entry of the log, after a quorum has signed a certificate for it.
-    /// Stop the signer first
+    /// Roll back to an earlier log entry, using a certificate signed by a quorum. Stop the signer
+    /// first
     Rollback(Rollback),
-    /// Show how far the log was verified and cosigned. Stop the signer first
+    /// Show how far the log has been verified and cosigned. Stop the signer first
     Status(SignerDirectory),
-    /// Show a wallet's address, derived from this signer's own key. Warns if the log has another
-    /// one. Works while the signer runs
+    /// Derive a wallet's address from this signer's own key, and warn if the log differs. Works
+    /// while the signer runs
     Address(console::address::Arguments),
-    /// Split this signer's share of a key among officers. Each of them writes down 24 words. Works
+    /// Split this signer's key share into 24-word backup shards, one per security officer. Works
     /// while the signer runs
     Backup(console::backup::Arguments),
-    /// Test a backup: officers type their shards. Nothing is restored. Works while the signer runs
+    /// Run a recovery drill: verify the backup shards without restoring them. Works while the
+    /// signer runs
     Drill(console::restore::DrillArguments),
-    /// Restore a share from officers' shards, after a quorum has approved it. Stop the signer first
+    /// Restore a key share from backup shards, after a quorum has approved it. Stop the signer
+    /// first
     Restore(console::restore::RestoreArguments),
-    /// Visit an offline signer: give it the log, and take its responses away. Takes two custodians
+    /// Run an offline signing session: import the log and export the responses. Requires two
+    /// custodians
     Airgap(console::airgap::Arguments),
-    /// Name other custodians of an offline signer. Takes two of the present ones
+    /// Change the custodians of an air-gapped signer. Requires two current custodians
     Custodians(console::airgap::CustodiansArguments),
     /// Manage a cosigner's key for multisig wallets on an air-gapped host
     #[command(subcommand)]
     Offline(console::offline::Command),
-    /// Create the AES key in the token that `[sealing] hsm_key` names
+    /// Create the AES key named by `[sealing] hsm_key` in the HSM
     WrappingKey(SignerConfigFile),
-    /// Encrypt the signer's files with another key: a passphrase's, a token's or Vault's. Stop the
-    /// signer first. If this is interrupted, run it again
+    /// Re-encrypt the signer's files under a different passphrase, HSM key or Vault key. Stop the
+    /// signer first. If interrupted, run it again
     Reseal(console::sealing::ResealArguments),
 }
 
@@ -81,35 +86,35 @@ enum Command {
 struct Rollback {
     #[command(flatten)]
     directory: SignerDirectory,
-    /// The certificate (JSON). Compare it with the users who signed it, not through the server
+    /// The rollback certificate (JSON). Confirm it directly with the users who signed it, not
+    /// through the server
     #[arg(long)]
     certificate: PathBuf,
 }
 
 #[derive(Args)]
 struct Init {
-    /// The signer's directory. It is created if it doesn't exist
+    /// The signer's data directory, created if it doesn't exist
     #[arg(long)]
     data: PathBuf,
-    /// A name for humans
+    /// A human-readable name for the signer
     #[arg(long)]
     name: String,
-    /// The id of a user who can unlock the signer together with another one. Repeat it for each
-    /// of them
+    /// The user ID of a custodian; any two can unlock the signer. Repeat for each custodian
     #[arg(long = "custodian", value_name = "USER", required = true)]
     custodians: Vec<UserId>,
-    /// Make the keys from 99 rolls of a die, too
+    /// Mix 99 dice rolls into the key generation
     #[arg(long, conflicts_with = "restore")]
     dice: bool,
-    /// Make the signer again from its seed words, which you type
+    /// Restore the signer from its mnemonic, entered interactively
     #[arg(long)]
     restore: bool,
 }
 
-/// The file with the pinned genesis, in the signer's directory.
+/// The file in the signer's directory that holds the pinned genesis hash.
 const GENESIS_FILE: &str = "genesis";
 
-/// Wipes freed memory, because libraries don't wipe their copies of secrets.
+/// Zeroizes freed memory, because libraries don't wipe their copies of secrets.
 #[global_allocator]
 static MEMORY: ZeroAlloc<System> = ZeroAlloc(System);
 
@@ -154,7 +159,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
     writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
     if stdout().is_terminal() {
-        // Everything leaves an offline signer's host as a QR code, never on a storage medium.
+        // Data leaves an air-gapped host only as QR codes, never on storage media.
         writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
     }
     Ok(())
@@ -172,7 +177,7 @@ fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
     let path = &arguments.certificate;
     let bytes = console::read_file(path)?;
     let certificate: LogRolledBack = serde_json::from_slice(&bytes)
-        .map_err(|error| format!("{}: not a certificate of a rollback: {error}", path.display()))?;
+        .map_err(|error| format!("{}: not a rollback certificate: {error}", path.display()))?;
     let data = arguments.directory.enter_as_owner()?;
     let genesis = pinned_genesis(&data)?;
     let cut = rollback::roll_back(&data, genesis, &certificate)?;
@@ -198,6 +203,7 @@ fn status(directory: &SignerDirectory) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Runs the signer until SIGTERM, SIGINT or a failed write to disk.
 fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     outlive_terminal()?;
     match hardening() {
@@ -208,7 +214,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     let config = file.read_as_owner()?;
     let genesis = pinned_genesis(&config.data)?;
     let servers = PinnedServers::new(&config.data);
-    // Without this file, the signer would run but refuse every connection.
+    // Fail early: without the pinned server keys, the signer would start but refuse every
+    // connection.
     servers.read()?;
     let stores = config.key_stores()?;
     let (identity, sealer) = console::sealing::unlock(&config, &stores)?;
@@ -219,8 +226,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     let clock = console::now;
     let signer =
         Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })?;
-    // Signals are caught before the signer listens, because whoever sees it listen can send one at
-    // once. From now on, a signal lets it finish its current requests.
+    // Install the handlers before listening, because a supervisor may send a signal as soon as the
+    // port is open. From here on, a signal lets in-flight requests finish.
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;
     let listener = Server::bind(config.listen, tls, servers, Limits::default())?;
     tracing::info!(address = %listener.address()?, "listening");
@@ -232,7 +239,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     });
     listener.run(&|body| {
         let response = signer.respond(body);
-        // After a failed write the process ends, and its supervisor starts it again until there is space.
+        // Exit after a failed write. The supervisor keeps restarting the signer until the disk has
+        // space.
         if signer.check_writable().is_err() {
             listener.stopper().stop();
         }

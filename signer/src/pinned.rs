@@ -1,25 +1,29 @@
-//! What the signer's operator pinned. Checks that the log begins with the pinned entry, and lists
-//! this signer with its own keys.
+//! The signer's trust anchor, and the checks that tie the log to it.
+//!
+//! The operator *pins* the genesis hash during setup. [`crate::follower`] then checks that the log
+//! starts with that entry, lists this signer with its real keys, and continues after a rollback as
+//! the operator accepted it.
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
     governance::{Enrollment, GovernanceEvent, LogRolledBack, SignerChange},
 };
 
-/// What a signer compares the log with.
+/// The values that a signer trusts independently of the log, and checks the log against.
 #[derive(Clone, Debug)]
 pub struct TrustAnchor {
-    /// The leaf of entry 1.
+    /// The leaf hash of entry 1.
     pub genesis: Digest,
+    /// This signer's ID.
     pub signer: SignerId,
-    /// This signer's Ed25519 key for messages.
+    /// The Ed25519 public key that verifies this signer's messages.
     pub identity_key: [u8; 32],
-    /// This signer's Ed25519 key for cosignatures.
+    /// The Ed25519 public key that verifies this signer's cosignatures.
     pub witness_key: [u8; 32],
 }
 
-/// Checks that entry 1 is the pinned one, and that the governance configuration lists this signer only with its own
-/// keys.
+/// Checks an entry against the trust anchor: entry 1 must be the pinned genesis, and any entry that
+/// enrolls this signer must list its real keys.
 pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
         return check_enrollment(recorded, pinned);
@@ -39,7 +43,7 @@ pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> R
     }
 }
 
-/// Checks an entry that adds this signer later.
+/// Checks the keys in any enrollment of this signer after genesis.
 fn check_enrollment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     for (_, event) in &recorded.events {
         if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = event
@@ -53,7 +57,7 @@ fn check_enrollment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<()
 }
 
 fn check_own_keys(enrollment: &Enrollment, pinned: &TrustAnchor) -> Result<(), Refusal> {
-    // An offline signer cosigns nothing, so the governance configuration lists no such key for it.
+    // An air-gapped signer cosigns nothing, so its enrollment has no witness key.
     let cosigns = enrollment.witness_key().is_none_or(|key| key.as_slice() == pinned.witness_key);
     if enrollment.identity_key.as_slice() == pinned.identity_key && cosigns {
         return Ok(());
@@ -65,8 +69,8 @@ fn check_own_keys(enrollment: &Enrollment, pinned: &TrustAnchor) -> Result<(), R
     Err(Refusal::new(ErrorCode::SignerGenesis, reason))
 }
 
-/// Checks that the entry after a rollback's last common entry is the rollback that this
-/// signer's operator accepted.
+/// Checks that the first entry after the rollback point is the rollback that this signer's operator
+/// accepted.
 pub(crate) fn check_rollback(
     recorded: &RecordedEntry,
     rolled_back: Option<&LogRolledBack>,

@@ -1,6 +1,9 @@
-//! Lets a stopped signer continue from an earlier entry of the log. Checks a quorum's certificate
-//! with the signer's own copy, records it in the journal, and then truncates the copy. Recorded
-//! attempts and abstentions stay recorded.
+//! Rolls a stopped signer's log back to an earlier entry, for `strongroom-signer rollback`.
+//!
+//! A rollback needs a *certificate* signed by a quorum, which names the entry to continue from and
+//! the *abandoned* head. The signer verifies it against its own log copy, records it in the
+//! journal, and then truncates the copy. The signing history (attempts that may have been signed,
+//! and promises not to sign) is preserved.
 
 use std::path::Path;
 
@@ -17,46 +20,57 @@ use crate::{
     signing_history::SigningHistory,
 };
 
+/// Why a rollback was rejected or failed.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, thiserror::Error)]
 pub enum RollbackError {
+    /// The journal couldn't be opened or written.
     #[error(transparent)]
     Journal(#[from] JournalError),
+    /// The log copy couldn't be verified or truncated.
     #[error(transparent)]
     Copy(#[from] LogCopyError),
+    /// The certificate is invalid under the governance configuration at the rollback point.
     #[error("the certificate is refused: {0}")]
     Refused(#[from] Refusal),
+    /// The log copy doesn't contain the entry to continue from.
     #[error("this signer's copy of the log has no entry {} with hash {}", .0.position, .0.leaf)]
     Unknown(Head),
+    /// The log copy has entries that the certificate doesn't abandon. Holds the copy's head.
     #[error(
-        "this signer has the log up to entry {} with hash {}, which the certificate does not give \
-         up. Recover those entries from this signer, or have a new certificate signed", .0.position,
+        "this signer has the log up to entry {} with hash {}, which the certificate does not \
+        abandon. Recover those entries from this signer, or have a new certificate signed", .0.position,
         .0.leaf
     )]
     Further(Head),
-    /// The log's name contains the rollback's number.
+    /// The rollback number isn't higher than all earlier ones. It must be, because it is part of
+    /// the log's name.
     #[error(
         "the certificate has rollback number {number}, but the number must be higher than {last}"
     )]
     Number { number: u32, last: u32 },
+    /// The log copy doesn't start with the pinned genesis.
     #[error("entry 1 of the log copy has hash {actual}, but {pinned} is pinned")]
     Genesis { actual: Digest, pinned: Digest },
 }
 
-/// What the log copy says about the certificate.
+/// The facts from the log copy that the certificate is checked against.
 #[derive(Default)]
 struct CopyContent {
     /// The governance configuration at the entry from which the log continues.
     governance: Option<ActiveGovernance>,
-    /// The entry at the position of the abandoned head.
+    /// The copy's entry at the position of the abandoned head.
     abandoned: Option<Head>,
+    /// The copy's last entry.
     last: Head,
-    /// The highest number of a rollback in the copy, abandoned or not.
+    /// The highest rollback number in the copy, including its abandoned part.
     last_number: u32,
 }
 
-/// Checks and records the certificate, and truncates the copy. Returns the number of removed bytes.
-/// The same certificate again changes nothing. If a crash prevents the truncation, the next start
-/// does it.
+/// Verifies and records the certificate, truncates the log copy, and returns the number of bytes
+/// removed.
+///
+/// Idempotent. If a crash prevents the truncation, the signer completes it at its next start.
 pub fn roll_back(
     directory: &Path,
     genesis: Digest,
@@ -81,7 +95,7 @@ pub fn roll_back(
     Ok(finish(&copy, certificate, certificate.rollback.from)?)
 }
 
-/// Compares a certificate with the signer's copy of the log.
+/// Replays the log copy and verifies the certificate against it.
 fn check_certificate(
     copy: &Path,
     genesis: Digest,
@@ -114,13 +128,13 @@ fn check_certificate(
     }
     let governance = content.governance.ok_or(RollbackError::Unknown(rollback.from))?;
     certificate.check(&governance, rollback.from)?;
-    // The copy may contain a later rollback than the journal, if this signer followed the rolled-back
-    // log without a certificate.
+    // The copy may contain a later rollback than the journal does, if this signer followed the
+    // rolled-back log without needing a certificate.
     if rollback.number <= content.last_number {
         return Err(RollbackError::Number { number: rollback.number, last: content.last_number });
     }
-    // Entries that the certificate doesn't name must not be cut off, because this signer may be the
-    // only one that has them.
+    // Never truncate entries that the certificate doesn't cover: this signer may hold the only
+    // copy.
     let is_other_history = content.abandoned.is_some_and(|head| head != rollback.abandoned);
     if is_other_history || content.last.position > rollback.abandoned.position {
         return Err(RollbackError::Further(content.last));
@@ -128,7 +142,8 @@ fn check_certificate(
     Ok(())
 }
 
-/// Removes the abandoned entries, unless the log was already continued.
+/// Truncates the abandoned entries, unless the log has already continued past the rollback. Returns
+/// the number of bytes removed.
 pub(crate) fn finish(
     copy: &Path,
     certificate: &LogRolledBack,

@@ -1,28 +1,32 @@
-//! Knows the roots of the log's Merkle tree at recent sizes, to compare them with checkpoints,
-//! which may be older than the last entry. It stores every 256th frontier: the few hashes from
-//! which a tree can be continued. The leaves after it give the root at any size in between.
+//! The log's Merkle roots at recent sizes, for checking checkpoints that lag behind the last entry.
+//!
+//! The follower pushes each entry's leaf hash. Instead of every root, this stores every 256th
+//! *frontier* (the few hashes needed to extend a tree) and the leaves since, from which the root at
+//! any size in between is recomputed.
 
 use std::collections::VecDeque;
 
 use strongroom_eventlog::{Digest, Frontier, TreeHead};
 
-/// The number of leaves between two stored frontiers. Computing a root takes at most as many
-/// hashes.
+/// The number of leaves between stored frontiers, which bounds the work of recomputing a root.
 const STEP: u64 = 256;
-/// The number of stored frontiers. 32 of them have all their leaves, so roots are known for at
-/// least the last 32 × 256 = 8192 sizes.
+/// The number of stored frontiers. All but the newest are followed by a full step of leaves, so
+/// roots are available for at least the last 32 × 256 = 8192 sizes.
 const STEPS: usize = 33;
 
+/// A sliding window over the log's Merkle tree that covers at least the last 8192 sizes.
 #[derive(Default)]
 pub struct Roots {
-    /// One for every [`STEP`] leaves, the oldest first.
+    /// One frontier per [`STEP`] leaves, oldest first.
     steps: VecDeque<Frontier>,
     /// All leaves after the oldest frontier.
     leaves: VecDeque<Digest>,
+    /// The frontier of the whole tree.
     tip: Frontier,
 }
 
 impl Roots {
+    /// Appends the next entry's leaf hash, evicting the oldest step if the window is full.
     pub fn push(&mut self, leaf: Digest) {
         if self.tip.size().is_multiple_of(STEP) {
             self.steps.push_back(self.tip.clone());
@@ -35,12 +39,13 @@ impl Roots {
         self.leaves.push_back(leaf);
     }
 
-    /// The size and root of the whole tree.
+    /// Returns the size and root of the whole tree.
     pub fn head(&self) -> TreeHead {
         self.tip.head()
     }
 
-    /// The root at this size, or `None` if the size is in the future or too old.
+    /// Returns the root of the first `size` leaves, or `None` if that size is too large or has left
+    /// the window.
     pub fn at(&self, size: u64) -> Option<Digest> {
         if size == self.tip.size() {
             return Some(self.tip.root());
@@ -59,7 +64,7 @@ impl Roots {
     }
 }
 
-/// Only thousands of leaves are stored.
+/// Converts a leaf count. The window holds only thousands of leaves, so this never saturates.
 fn to_usize(leaves: u64) -> usize {
     usize::try_from(leaves).unwrap_or(usize::MAX)
 }

@@ -1,5 +1,8 @@
-//! Key shares on disk, encrypted, the same for all threshold protocols. A share's file is never replaced, and opens only
-//! for the key, signer, epoch and protocol that it was written for.
+//! Encrypted storage of MPC key shares, common to all threshold protocols.
+//!
+//! Ceremonies write shares and signing sessions read them. There is one file per key and *epoch*
+//! (generation of shares). A file is never overwritten, and decrypts only for the key, signer,
+//! epoch and protocol that it was written for.
 
 use std::{
     path::{Path, PathBuf},
@@ -13,39 +16,47 @@ use uuid::Uuid;
 
 use crate::threshold::{self, KeyShare};
 
+/// Identifies a stored share, and determines its file name and encryption context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShareName {
+    /// The ID of the key.
     pub key: Uuid,
     /// The signer that holds the share.
     pub signer: Uuid,
-    /// Starts at 1. Each change of the key's shares has a higher one.
+    /// The generation of the key's shares. Starts at 1 and increases with each refresh or reshare.
     pub epoch: u32,
 }
 
-/// Why a share was not stored or read.
+/// Why a share couldn't be stored or loaded.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum ShareError {
+    /// The file couldn't be accessed, encrypted or decrypted.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// Not a wrong passphrase: corruption or a bug.
+    /// The share couldn't be encoded or decoded. This indicates corruption or a bug, not a wrong
+    /// passphrase.
     #[error("the share file {} opens but holds no key share", path.display())]
     Malformed { path: PathBuf },
-    #[error("this signer has no threshold protocol {}", .0.name())]
+    /// This signer was built without the key's protocol.
+    #[error("this signer doesn't support the threshold protocol {}", .0.name())]
     Unsupported(Protocol),
 }
 
 impl ShareName {
+    /// Returns the path of the share's file in `directory`.
     pub fn path(&self, directory: &Path) -> PathBuf {
         directory.join(format!("share-{}-{}.sealed", self.key, self.epoch))
     }
 
+    /// Returns the encryption context, which binds the file to this name and protocol.
     fn context(&self, protocol: Protocol) -> String {
         let Self { key, signer, epoch } = self;
         let protocol = protocol.name();
         format!("strongroom/share/v1 protocol:{protocol} key:{key} signer:{signer} epoch:{epoch}")
     }
 
-    /// Writes a share. Durable when it returns.
+    /// Encrypts and durably writes a share. Never overwrites an existing file.
     pub fn store(
         &self,
         sealer: &Sealer,
@@ -60,12 +71,13 @@ impl ShareName {
         Ok(sealer.seal_file(&path, &context, bytes.expose(), IfExists::Keep)?)
     }
 
-    /// Writes a scalar that was restored from officers' shards. Its file has the name of the lost share, but
-    /// another context, so that it isn't mistaken for a share.
+    /// Writes a secret scalar that was restored from backup shards. The file takes the lost share's
+    /// name but a different encryption context, so it can't be mistaken for a share.
     ///
-    /// It never signs, because a signer that lost its files may have forgotten which payments it promised
-    /// not to sign. It only lets the signer join a change that gives all participants new shares. This also
-    /// keeps a copy of the old share from combining with current ones.
+    /// The scalar is never used to sign, because a signer that lost its files may also have lost
+    /// its promises not to sign certain payments. It only lets the signer join a reshare that gives
+    /// all participants new shares. That also prevents a copy of the old share from being combined
+    /// with current ones.
     pub fn store_restored(
         &self,
         sealer: &Sealer,
@@ -76,12 +88,12 @@ impl ShareName {
         sealer.seal_file(&self.path(directory), &context, scalar.expose(), IfExists::Keep)
     }
 
-    /// Whether the file contains only a restored scalar.
+    /// Returns whether the file holds a restored scalar rather than a full share.
     pub fn is_restored(&self, sealer: &Sealer, directory: &Path) -> bool {
         sealer.open_file(&self.path(directory), &self.restored_context()).is_ok()
     }
 
-    /// Opens a restored scalar, or takes the one of a share that was never lost.
+    /// Loads the restored scalar or, if the share was never lost, extracts the scalar from it.
     pub fn load_scalar(
         &self,
         sealer: &Sealer,
@@ -100,7 +112,7 @@ impl ShareName {
         format!("strongroom/restored-share/v1 key:{key} signer:{signer} epoch:{epoch}")
     }
 
-    /// Reads what [`ShareName::store`] wrote.
+    /// Decrypts and decodes the share that [`ShareName::store`] wrote.
     pub fn load(
         &self,
         sealer: &Sealer,

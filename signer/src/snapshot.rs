@@ -1,6 +1,8 @@
-//! The signer's snapshot of what follows from its log, so that it starts without applying every entry
-//! again. The signer writes it itself, and ignores one that it can't have written. It still verifies
-//! the whole log copy, which must contain the snapshot's last entry ([`Follower::open`]).
+//! Snapshots of the state derived from the log, which spare the signer a full replay at startup.
+//!
+//! The signer writes a snapshot at startup or shutdown when one is due, and ignores any that it
+//! didn't write itself. It still verifies the hashes of the whole log copy, which must contain the
+//! snapshot's last entry ([`Follower::open`]).
 
 use std::{io, path::Path};
 
@@ -12,26 +14,27 @@ use crate::{
 };
 
 const FILE: &str = "snapshot";
-/// A new snapshot is written once this many entries are not in the last one. Applying fewer
-/// takes only seconds, so the next start can do it.
+/// A new snapshot is due once the last one is this many entries behind. Replaying fewer takes only
+/// seconds.
 const MAX_MISSING_ENTRIES: u64 = 100_000;
 
-/// Binds a snapshot to the signer and to the log that it follows.
+/// Returns the context that binds a snapshot to this signer and its log.
 fn context(pinned: &TrustAnchor) -> String {
     format!("signer:{}/log:{}", pinned.signer, pinned.genesis)
 }
 
-/// `None` if there is no snapshot that this build of this signer wrote.
+/// Reads the snapshot. Returns `None` unless there is one that this build of this signer wrote.
 pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<ReplayedState> {
     let snapshot = sealer.read_snapshot(&directory.join(FILE), &context(pinned), |content| {
         serde_json::from_reader(content).map_err(io::Error::from)
     });
     snapshot.unwrap_or_else(|error| {
-        tracing::warn!(%error, "ignored the snapshot, so this signer applies its whole log again");
+        tracing::warn!(%error, "ignoring the snapshot and replaying the whole log");
         None
     })
 }
 
+/// Writes a snapshot of the follower's state. Fails if the follower has halted.
 pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), Failure> {
     let replayed = follower.replayed()?;
     let context = context(follower.pinned());
@@ -41,13 +44,14 @@ pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(
     Ok(())
 }
 
-/// Writes a snapshot if the next start would otherwise take long. The log copy must be on disk.
+/// Writes a snapshot if the next startup would otherwise be slow. The log copy must be committed
+/// first. A failure is only logged.
 pub(crate) fn write_if_due(directory: &Path, sealer: &Sealer, follower: &mut Follower) {
     if follower.applied() < MAX_MISSING_ENTRIES {
         return;
     }
     match write(directory, sealer, follower) {
         Ok(()) => follower.saved(),
-        Err(error) => tracing::warn!(%error, "no snapshot, so the next start takes longer"),
+        Err(error) => tracing::warn!(%error, "can't write a snapshot; the next start will be slower"),
     }
 }

@@ -1,6 +1,9 @@
-//! Remembers which witnesses cosigned which part of the log, and when. Before a key is used, enough
-//! witnesses must have cosigned the entries that the request relies on. Otherwise a compromised server could
-//! show this signer a log that nobody else sees, or hide the newest entries from it.
+//! Tracks how much of the log each witness has cosigned, and when.
+//!
+//! A *witness* cosigns checkpoints of the log. Before a key is used, [`crate::follower`] requires
+//! that enough witnesses have cosigned the entries that the request depends on. Otherwise a
+//! compromised server could show this signer a private fork of the log (a split view), or withhold
+//! the newest entries from it.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -9,25 +12,25 @@ use strongroom_eventlog::{Cosigner, KeyName};
 
 use crate::follower::SKEW_S;
 
-/// The newest cosignature of each witness. All of them are for roots of this signer's own log, so
-/// those of different checkpoints count together.
+/// The latest cosignature of each witness. All are for roots of this signer's own log, so
+/// cosignatures of different checkpoints can be counted together.
 #[derive(Default)]
 pub struct WitnessProgress {
     newest: BTreeMap<KeyName, Cosignature>,
 }
 
-/// Ordered by size, then by time, so the newest one is the greatest.
+/// Ordered by size and then by time, so the latest is the greatest.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Cosignature {
     /// The number of entries that it covers.
     size: u64,
-    /// POSIX seconds. 0 if the witness's clock was ahead of this signer's. Its next cosignature may
-    /// count.
+    /// Unix time in seconds. 0 if it was too far ahead of this signer's clock, so that the
+    /// witness's next cosignature can supersede it.
     at: u64,
 }
 
 impl WitnessProgress {
-    /// Remembers who cosigned the first `size` entries.
+    /// Records that `cosigners` cosigned the first `size` entries.
     pub fn note(&mut self, size: u64, cosigners: &[Cosigner], now: Timestamp) {
         for cosigner in cosigners {
             let at = if cosigner.at > latest_valid_time(now) { 0 } else { cosigner.at };
@@ -36,19 +39,19 @@ impl WitnessProgress {
         }
     }
 
-    /// Forgets all cosignatures, because the governance configuration names other witnesses or log keys now.
+    /// Discards all cosignatures. Call it when the witnesses or the log's keys change.
     pub fn forget(&mut self) {
         self.newest.clear();
     }
 
-    /// The number of entries that at least `needed` witnesses have cosigned.
+    /// Returns the number of entries that at least `needed` witnesses have cosigned.
     pub fn size(&self, needed: usize) -> u64 {
         let mut sizes: Vec<_> = self.newest.values().map(|cosigned| cosigned.size).collect();
         sizes.sort_unstable();
         sizes.into_iter().rev().nth(needed.saturating_sub(1)).unwrap_or_default()
     }
 
-    /// Checks that at least `needed` witnesses have cosigned the entry, at any time.
+    /// Requires that at least `needed` witnesses have cosigned the entry, however long ago.
     pub(crate) fn require_witnesses(&self, position: u64, needed: usize) -> Result<(), Refusal> {
         let cosigned = self.count_witnesses(position, &(0..=u64::MAX));
         if cosigned >= needed {
@@ -61,8 +64,9 @@ impl WitnessProgress {
         Err(Refusal::new(ErrorCode::SignerNotWitnessed, reason))
     }
 
-    /// Checks also that the cosignatures are recent by this signer's clock. So nobody can hide
-    /// newer entries, such as a freeze, from this signer for long.
+    /// Like [`Self::require_witnesses`], but the cosignatures must be at most `max_age_s` old by
+    /// this signer's clock. This bounds how long the server can withhold newer entries, such as a
+    /// freeze.
     pub(crate) fn require_recent_witnesses(
         &self,
         position: u64,
@@ -83,6 +87,7 @@ impl WitnessProgress {
         Err(Refusal::new(ErrorCode::SignerCheckpointStale, reason))
     }
 
+    /// Counts the witnesses whose latest cosignature covers `position` and falls within `times`.
     fn count_witnesses(&self, position: u64, times: &RangeInclusive<u64>) -> usize {
         let is_counted =
             |cosigned: &&Cosignature| cosigned.size >= position && times.contains(&cosigned.at);
@@ -90,12 +95,12 @@ impl WitnessProgress {
     }
 }
 
-/// The latest cosignature time that counts, in POSIX seconds.
+/// Returns the latest acceptable cosignature time, in Unix seconds, allowing for clock skew.
 fn latest_valid_time(now: Timestamp) -> u64 {
     seconds(now.plus_seconds(SKEW_S))
 }
 
-/// POSIX seconds.
+/// Converts to Unix seconds.
 const fn seconds(time: Timestamp) -> u64 {
     time.micros() / 1_000_000
 }

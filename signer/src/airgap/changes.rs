@@ -1,5 +1,8 @@
-//! What custodians should know before they let a signer sign: what has changed since their last
-//! offline session, and what is frozen.
+//! Summarizes what has changed since an air-gapped signer's last offline signing session, and what
+//! is frozen.
+//!
+//! The *custodians*, the two users who unlock the signer, read this summary before they let it
+//! sign.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +12,10 @@ use strongroom_domain::{
     governance::{ActiveGovernance, Role},
 };
 
-/// The policy in force, and the users who may approve transfers by it. The journal keeps those of the
-/// last offline session. Empty before the first one.
+/// The policy in force, and the users who may approve transfers under it.
+///
+/// The signer's journal stores the value from the last offline session. It is empty before the
+/// first one.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRules {
@@ -20,6 +25,7 @@ pub struct ApprovalRules {
 }
 
 impl ApprovalRules {
+    /// Extracts the current rules, which are empty if no governance is in force yet.
     pub fn from_state(state: &State) -> Self {
         state.governance.in_force().map_or_else(|_| Self::default(), Self::from_governance)
     }
@@ -34,7 +40,8 @@ impl ApprovalRules {
     }
 }
 
-/// Describes what is different since `before`. Freezes are always listed.
+/// Returns display lines that describe the changes since `before`. Active freezes are always
+/// listed.
 pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
     let now = ApprovalRules::from_state(state);
     let mut lines = Vec::new();

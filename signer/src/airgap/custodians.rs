@@ -1,5 +1,8 @@
-//! Lets any two custodians unlock an offline signer together. A random passphrase encrypts the
-//! signer's files. Each pair of custodians has a copy of it, encrypted under both passphrases.
+//! Dual control for an air-gapped signer: any two of its *custodians* can unlock it together.
+//!
+//! A random passphrase encrypts the signer's files. For each pair of custodians, the signer's data
+//! directory (`home`) holds a copy of it, encrypted (*sealed*) under the combination of their two
+//! personal passphrases. The `strongroom-signer` commands for air-gapped signers call this module.
 
 use std::{
     collections::BTreeSet,
@@ -14,58 +17,75 @@ use thiserror::Error;
 use crate::{journal::JournalError, signing_history::SigningHistory};
 
 const CURRENT_DIRECTORY: &str = "custodians";
-/// The next custodians' copies of the passphrase. Renamed to [`CURRENT_DIRECTORY`] once all are written.
+/// The staging directory for new copies of the passphrase. It is renamed to [`CURRENT_DIRECTORY`]
+/// once all are written.
 const NEXT_DIRECTORY: &str = "custodians.new";
-/// The previous custodians' copies, until they are removed.
+/// Holds the previous custodians' copies until they are removed.
 const PREVIOUS_DIRECTORY: &str = "custodians.old";
 const COPY_FILE: &str = "passphrase.sealed";
 const SEALING_CONTEXT: &str = "strongroom/offline-signer/v1";
 
 /// The length of the random passphrase that encrypts the signer's files.
 const PASSPHRASE_BYTES: usize = 32;
-/// The shortest passphrase of a custodian, in bytes.
+/// The minimum length of a custodian's passphrase.
 const MIN_PASSPHRASE_BYTES: usize = 12;
-/// The most custodians. Creating a pair's copy takes a second, and 8 custodians are 28 pairs.
+/// Limited because sealing each pair's copy takes a second, and 8 custodians make 28 pairs.
 const MAX_CUSTODIANS: usize = 8;
 
+/// The reason why custodians could not be set up, or could not unlock the signer.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum CustodianError {
-    #[error("an offline signer has 2 to {MAX_CUSTODIANS} custodians, and {0} were named")]
+    /// There are too few or too many custodians.
+    #[error("an air-gapped signer needs 2 to {MAX_CUSTODIANS} custodians, but {0} were named")]
     Count(usize),
+    /// The same user was given as both members of a pair.
     #[error("custodian {0} was named twice: two different users must unlock an offline signer")]
     Twice(UserId),
+    /// This custodian's passphrase is too short.
     #[error(
-        "the passphrase of custodian {0} is too short: use at least {MIN_PASSPHRASE_BYTES} letters"
+        "the passphrase of custodian {0} is too short: use at least {MIN_PASSPHRASE_BYTES} \
+        characters"
     )]
     Short(UserId),
+    /// This custodian's passphrase isn't ASCII, so its encoding could vary between hosts.
     #[error(
-        "custodian {0}, choose another passphrase, without umlauts and accents: other hosts may \
-         write these otherwise"
+        "the passphrase of custodian {0} must be ASCII, without umlauts or accents, because other \
+        hosts may encode those differently"
     )]
     NotAscii(UserId),
+    /// There is no copy of the passphrase for this pair of users.
     #[error("{0} and {1} are not custodians of this signer")]
     Unknown(UserId, UserId),
+    /// Encryption or decryption failed, for example because a passphrase is wrong.
     #[error("this signer can't be unlocked: {0}")]
     Seal(#[from] SealError),
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
+    /// The signer's journal could not be opened and locked.
     #[error(transparent)]
     Journal(#[from] JournalError),
 }
 
-/// A custodian, and the passphrase that only they know.
+/// A custodian together with their personal passphrase.
 pub struct Custodian {
+    /// The custodian's user ID.
     pub id: UserId,
+    /// The passphrase that only this custodian knows.
     pub passphrase: Secret,
 }
 
-/// Creates the passphrase of a new signer's files.
+/// Generates a random passphrase for encrypting a signer's files.
 pub fn new_passphrase() -> Secret {
     Secret::random(PASSPHRASE_BYTES)
 }
 
-/// Gives the passphrase to each pair of these custodians, and to nobody else. After a crash, either
-/// the pairs of the previous custodians or those of the new ones can unlock the signer.
+/// Stores a sealed copy of `passphrase` for each pair of `custodians`, replacing all earlier
+/// copies.
+///
+/// This is crash-safe: after a crash, either the previous or the new custodians can unlock the
+/// signer.
 pub fn entrust(
     home: &Path,
     passphrase: &Secret,
@@ -75,8 +95,8 @@ pub fn entrust(
     let current = home.join(CURRENT_DIRECTORY);
     let next = home.join(NEXT_DIRECTORY);
     let previous = home.join(PREVIOUS_DIRECTORY);
-    // Finishes what a crash interrupted. While there is a current directory, the next one may be
-    // incomplete, and isn't needed. Without one, only the next directory can unlock the signer.
+    // Recover from an earlier crash. If the current directory exists, the staging directory may be
+    // incomplete and isn't needed. Otherwise only the staging directory can unlock the signer.
     match (current.exists(), next.exists()) {
         (true, true) => remove(&next)?,
         (false, true) => rename(&next, &current)?,
@@ -101,8 +121,8 @@ pub fn entrust(
         rename(&current, &previous)?;
     }
     rename(&next, &current)?;
-    // The new copies must be on disk before the previous ones are removed. Otherwise a crash could
-    // leave neither.
+    // The new copies must be durable before the previous ones are removed, or a crash could leave
+    // neither.
     for directory in [current.as_path(), home] {
         let synced = sync_directory(directory);
         synced.map_err(|source| CustodianError::Io { path: directory.to_owned(), source })?;
@@ -110,29 +130,32 @@ pub fn entrust(
     if previous.exists() { remove(&previous) } else { Ok(()) }
 }
 
-/// Lets only these custodians unlock the signer from now on. Encrypts its files with a new passphrase,
-/// because the previous custodians may have a copy of the old one. After a crash, either the previous or
-/// the new custodians can unlock the signer, and must start again.
+/// Replaces the signer's custodians, and re-encrypts its files under a new passphrase, because the
+/// previous custodians may have kept a copy of the old one.
+///
+/// After a crash, either the previous or the new custodians can unlock the signer, and must repeat
+/// the handover.
 pub fn hand_over(
     home: &Path,
     passphrase: &Secret,
     new_custodians: &[Custodian],
 ) -> Result<(), CustodianError> {
     check(new_custodians)?;
-    // Keeps the journal locked until the end, so that no offline session writes files with the old passphrase.
+    // Hold the journal lock throughout, so that no offline session writes files under the old
+    // passphrase.
     let _journal_lock = SigningHistory::open(&home.join("journal"))?;
     let new_passphrase = new_passphrase();
     let old_key = KeySource::passphrase(passphrase);
     let new_key = KeySource::passphrase(&new_passphrase);
     let mut reseal = Reseal::begin(home, &old_key, &new_key)?;
-    // From here on both passphrases open all files, until the new custodians have the new one.
+    // From here until `finish`, both passphrases decrypt every file.
     reseal.share()?;
     entrust(home, &new_passphrase, new_custodians)?;
     reseal.finish()?;
     Ok(())
 }
 
-/// Refuses custodians who can't unlock a signer together, or whose new passphrase isn't good.
+/// Checks the number of custodians, and that each passphrase is ASCII and long enough.
 pub fn check(custodians: &[Custodian]) -> Result<(), CustodianError> {
     if !(2..=MAX_CUSTODIANS).contains(&custodians.len()) {
         return Err(CustodianError::Count(custodians.len()));
@@ -148,7 +171,7 @@ pub fn check(custodians: &[Custodian]) -> Result<(), CustodianError> {
     Ok(())
 }
 
-/// Returns the custodians who can unlock this signer, in the order of their ids.
+/// Returns the custodians who can unlock this signer, sorted by ID.
 pub fn known_custodians(home: &Path) -> Result<Vec<UserId>, CustodianError> {
     let directory = copies_directory(home);
     let failed = |source| CustodianError::Io { path: directory.clone(), source };
@@ -161,7 +184,12 @@ pub fn known_custodians(home: &Path) -> Result<Vec<UserId>, CustodianError> {
     Ok(custodians.into_iter().collect())
 }
 
-/// Returns the passphrase of the signer's files, which these two custodians' copy contains.
+/// Decrypts these two custodians' copy, and returns the passphrase of the signer's files.
+///
+/// # Errors
+///
+/// [`CustodianError::Unknown`] if either isn't a custodian, [`CustodianError::Twice`] if both are
+/// the same user, and [`CustodianError::Seal`] if a passphrase is wrong.
 pub fn unlock(
     home: &Path,
     custodian: &Custodian,
@@ -175,16 +203,16 @@ pub fn unlock(
     Ok(sealer.open_file(&directory.join(COPY_FILE), &context)?)
 }
 
-/// The directory with the copies of all pairs. After a crash in [`entrust`] it may not have its final name
-/// yet.
+/// Returns the directory that holds all pairs' copies. After a crash in [`entrust`], it may still
+/// have its staging name.
 fn copies_directory(home: &Path) -> PathBuf {
     let current = home.join(CURRENT_DIRECTORY);
     if current.exists() { current } else { home.join(NEXT_DIRECTORY) }
 }
 
-/// Returns the directory of a pair's copy, and the context that the copy is sealed with. The order of the
-/// two custodians doesn't matter. The context contains their ids, because a custodian could otherwise
-/// rename the directory and pass for somebody else.
+/// Returns the directory of a pair's copy, and the context that it is sealed with, regardless of
+/// the order of the two IDs. The context includes both IDs, because a custodian could otherwise
+/// impersonate another by renaming the directory.
 fn locate_copy(
     copies_directory: &Path,
     custodian: UserId,
@@ -197,8 +225,8 @@ fn locate_copy(
     Ok((copies_directory.join(&pair), format!("{SEALING_CONTEXT} {pair}")))
 }
 
-/// Joins both passphrases, in the order of their owners' ids. The first one's length comes before them, so
-/// that no other two passphrases give the same result.
+/// Concatenates both passphrases in order of their owners' IDs. The first is length-prefixed, so
+/// that the encoding is unambiguous.
 fn join_passphrases(custodian: &Custodian, other: &Custodian) -> Secret {
     let (first, second) =
         if custodian.id < other.id { (custodian, other) } else { (other, custodian) };
@@ -253,7 +281,7 @@ mod tests {
         ));
     }
 
-    /// Returns what a signer has on its disk, if the passphrase opens it.
+    /// Returns the signer's sealed seed, if `passphrase` decrypts it.
     fn opened(home: &Path, passphrase: &Secret) -> Option<Secret> {
         let sealer = Sealer::open(home, passphrase).ok()?;
         sealer.open_file(&home.join("identity.sealed"), "seed").ok()
@@ -288,7 +316,7 @@ mod tests {
         assert!(opened(home, &before).is_none(), "they may have kept a copy of it");
     }
 
-    /// For example as one who hasn't approved the payment.
+    /// For example, to pose as a custodian who hasn't approved the withdrawal.
     #[test]
     fn a_custodian_cannot_pass_for_another_by_renaming_a_directory() {
         let directory = tempfile::tempdir().unwrap();
@@ -313,7 +341,7 @@ mod tests {
         assert!(matches!(alone, Err(CustodianError::Count(1))));
         let short = check(&[ben, custodian(1, "short")]);
         assert!(matches!(short, Err(CustodianError::Short(_))));
-        // Systems write `ü` with two or with three bytes.
+        // `ü` takes two or three bytes, depending on the system's Unicode normalization.
         let [ann, ..] = three();
         let accented = check(&[ann, custodian(2, "f\u{fc}r immer geheim")]);
         assert!(matches!(accented, Err(CustodianError::NotAscii(_))));

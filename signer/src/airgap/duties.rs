@@ -1,8 +1,12 @@
-//! The requests that the server would send to this signer now, according to the signer's own copy of
-//! the log. An offline signer carries them out during an offline session.
+//! Derives the work for an offline signing session from the signer's own copy of the event log.
 //!
-//! Its keys are either in an HSM as a whole, or for multisig wallets. MPC keys have no
-//! offline participants, because their signatures take several rounds, and so several offline sessions.
+//! No server can reach an air-gapped signer, so it computes its *duties*: the requests that the
+//! server would send to it now. One of them is an *abstention*, by which a signer declares that it
+//! won't sign a transfer.
+//!
+//! An air-gapped signer holds only whole keys in an HSM and multisig keys. MPC keys have no
+//! air-gapped participants, because each signature takes several rounds, and would thus take
+//! several sessions.
 
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, approval_message, check_trusted,
@@ -13,7 +17,7 @@ use strongroom_domain::{
 
 use crate::handlers::is_signature_logged;
 
-/// Returns the requests in a sequence in which they can be carried out.
+/// Returns the pending requests for signer `me`, in an order in which they can be executed.
 pub(crate) fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
     let keys = state.keys.iter().flat_map(|(id, key)| key_requests(state, *id, key, me));
     let transfers = state.open_transfers.iter().flat_map(|id| match state.transfers.get(id) {
@@ -23,7 +27,7 @@ pub(crate) fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerR
     keys.chain(transfers).collect()
 }
 
-/// Requests a round in which this signer needs no messages from other participants.
+/// Builds the request for a round that needs no messages from other participants.
 fn round_request(work: SessionPurpose, round: u16) -> SignerRequest {
     let session = Bytes::default();
     let broadcasts = Vec::new();
@@ -51,14 +55,14 @@ fn key_requests(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<Signer
 fn ceremony_requests(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
     let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
-        // The server runs all rounds again each time, so it also needs the responses of the first.
+        // The server reruns all rounds each time, so it needs the round 1 response again too.
         KeyScheme::Multisig => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
             (1..=last).map(|round| round_request(SessionPurpose::Ceremony { key }, round)).collect()
         }
-        // The first participant creates the key, and the others find copies of it in their HSMs. Each
-        // waits for the one before.
+        // The first participant generates the key, and the others find copies of it in their HSMs.
+        // Each waits until the one before has confirmed.
         KeyScheme::SingleKey => {
             let next = participants.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.filter(|next| **next == me)
@@ -66,12 +70,13 @@ fn ceremony_requests(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<Signe
                 .into_iter()
                 .collect()
         }
-        // They have no offline participants.
+        // MPC keys have no air-gapped participants.
         KeyScheme::Threshold => Vec::new(),
     }
 }
 
-/// Returns the requests for a key in use. The first only tests whether the signer can still use it.
+/// Returns the requests for an active key: a probe that the signer can still use it, and any
+/// outstanding proof of possession or proof of reserves.
 fn active_key_requests(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
     let mut duties = vec![SignerRequest::Probe { key }];
     if !matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch) {
@@ -83,7 +88,7 @@ fn active_key_requests(state: &State, key: KeyId, active: &ActiveKey) -> Vec<Sig
     duties
 }
 
-/// Returns the number of the open proof of reserves, if this key's wallet must still sign it.
+/// Returns the number of the open proof of reserves, if this key's wallet has yet to sign it.
 fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
     let log = state.governance.in_force().ok()?.log;
     let open = state.reserves.open()?;
@@ -93,13 +98,13 @@ fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
     (is_unproven && has_message).then_some(open.number)
 }
 
-/// Requests a signature while the payment can still get enough of them. If it can't, if this signer has
-/// refused it, or if its approval has expired, requests an abstention, so that the transfer can end without
-/// another offline session.
+/// Requests a signature while the transfer can still reach its threshold. Requests an abstention if
+/// it can't, if this signer has refused it, or if its approval has expired, so that the transfer
+/// can end without another offline session.
 ///
-/// After the approval has expired there can be both requests, of which the signer carries out at most one. If
-/// it signed in time but its response was lost, it can give the same signature again. Otherwise it refuses to
-/// sign, and abstains.
+/// After expiry both may be requested, and the signer fulfills at most one. If it signed in time
+/// but its response was lost, it can return the same signature again. Otherwise it refuses to sign,
+/// and abstains.
 fn transfer_requests(
     state: &State,
     transfer: TransferId,
@@ -113,7 +118,7 @@ fn transfer_requests(
     let may_sign =
         |id: &&SignerId| !attempts.refused.contains(id) && check_trusted(state, [*id]).is_ok();
     let signers = key.signers();
-    // `key.cosigners` are hardware wallets and other institutions. They record no refusals.
+    // `key.cosigners` are hardware wallets and other institutions, which record no refusals.
     let possible = signers.iter().filter(may_sign).count().saturating_add(key.cosigners.len());
     let is_possible = possible >= usize::from(key.plan.threshold);
     let has_refused = attempts.refused.contains(&me);
@@ -125,8 +130,8 @@ fn transfer_requests(
     if is_possible && !has_refused && !is_signature_logged(key, attempts, me) {
         duties.push(SignerRequest::SignAlone { transfer, attempt: current.attempt });
     }
-    // `returns` is set for a cancellation, and for a child of a signed payment. Then only the chain can
-    // end the transfer, and no abstention.
+    // `returns` is set for a cancellation or a CPFP child of a signed transaction. Then only the
+    // chain can end the transfer, and an abstention can't.
     if attempts.returns.is_none() && (has_expired || has_refused || !is_possible) {
         duties.push(SignerRequest::Abstain { transfer });
     }

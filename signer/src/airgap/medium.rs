@@ -1,6 +1,9 @@
-//! Reads a medium, such as a USB stick, with entries and checkpoints of the log. Each line is a request as
-//! the server would send it, so this signer verifies them like any other. Other requests are refused,
-//! because only the log decides what is signed, never the medium.
+//! Imports the event log into an air-gapped signer from a *medium*, such as a USB stick or scanned
+//! QR codes, at the start of an offline signing session.
+//!
+//! Each line is a JSON request as the server would send it, carrying either entries or a checkpoint
+//! (a signed tree head), and the signer verifies it like any other. All other requests are
+//! rejected, because only the log may determine what is signed, never the medium.
 
 use std::io::{self, BufRead, Read as _};
 
@@ -14,21 +17,28 @@ use thiserror::Error;
 
 use crate::handlers::Signer;
 
-/// Why a medium was not read to its end. What was verified before stays valid.
+/// The reason why a medium was not read to its end. Entries verified up to that point remain valid.
+///
+/// `line` counts from 1, and `verified` is the position of the signer's last verified entry.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum MediumError {
+    /// Reading from the medium failed.
     #[error("line {line} of the medium can't be read: {source}. Try another medium")]
     Io { line: u64, source: io::Error },
+    /// A line is malformed, or is a request of a kind that is not allowed.
     #[error("line {line} of the medium is corrupt: {reason}. Export the log again")]
     Corrupt { line: u64, reason: String },
+    /// The medium's first new entry doesn't directly follow the signer's last one.
     #[error(
         "the medium begins with entry {first}, but this signer has only read {verified}: export \
          the log for this signer, with `--after {verified}`"
     )]
     Gap { verified: u64, first: u64 },
+    /// The signer rejected entries, or a checkpoint that shows a fork of the log.
     #[error("after entry {verified}: {refusal}")]
     Refused { verified: u64, refusal: Refusal },
-    /// The signer can't go on.
+    /// The signer can't continue, because it is unavailable or has detected corruption.
     #[error("after entry {verified}: {reason}")]
     Stopped { verified: u64, reason: String },
 }
@@ -36,13 +46,17 @@ pub enum MediumError {
 /// The result of reading a medium.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct MediumSummary {
-    /// The number of entries that the signer didn't have.
+    /// The number of entries that were new to the signer.
     pub entries: u64,
-    /// The reason why the signer refused the last checkpoint, for example because too few witnesses
-    /// cosigned it. `None` if it was accepted.
+    /// The reason why the signer rejected the last checkpoint, for example that too few witnesses
+    /// cosigned it. `None` if it was accepted, or if there was none.
     pub refused: Option<Refusal>,
 }
 
+/// Feeds every entry and checkpoint on `medium` to `signer`, skipping entries that it already has.
+///
+/// A rejected checkpoint is an error only if it shows a fork. Otherwise it is reported in
+/// [`MediumSummary::refused`].
 pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, MediumError> {
     let mut summary = MediumSummary::default();
     for line in 1.. {
@@ -72,7 +86,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
     Ok(summary)
 }
 
-/// Reads the request in the next line. Returns `None` at the end of the medium.
+/// Parses the next line as a request. Returns `None` at the end of the medium.
 fn read_request(
     medium: &mut impl BufRead,
     line: u64,
@@ -85,20 +99,20 @@ fn read_request(
     }
     let request = serde_json::from_slice(&bytes);
     request.map(Some).map_err(|error| {
-        // The error quotes the line, which may contain control characters and be very long.
+        // The error quotes untrusted input, which may contain control characters or be very long.
         let reason = error.to_string().escape_debug().take(200).collect();
         MediumError::Corrupt { line, reason }
     })
 }
 
-/// Leaves out entries that the signer has already. The server sends them again if the responses of an
-/// earlier offline session were lost on the way.
+/// Drops the entries that the signer already has. The server exports them again if the responses of
+/// an earlier offline session were lost in transit.
 fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, MediumError> {
     let position =
         |entry: &LogEntry| EntryRef::parse(entry.entry.as_bytes()).ok().map(|entry| entry.position);
     let is_known = |entry: &LogEntry| position(entry).is_some_and(|at| at.get() <= verified);
     let new: Vec<_> = entries.into_iter().skip_while(is_known).collect();
-    // An entry that can't be parsed has no position here. The signer refuses it later.
+    // An unparsable entry has no position and passes here. The signer rejects it later.
     match new.first().and_then(position).map(Position::get) {
         Some(first) if first > verified.saturating_add(1) => {
             Err(MediumError::Gap { verified, first })
@@ -107,7 +121,7 @@ fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, M
     }
 }
 
-/// Lets the signer verify and store what the request contains.
+/// Passes `request` to the signer, which verifies and stores its contents.
 fn accept(signer: &Signer, request: SignerRequest) -> Result<(), MediumError> {
     let response = signer.carry_out(request);
     let verified = signer.position();

@@ -1,6 +1,8 @@
-//! Signing sessions with an offline signer. Custodians bring the log on a medium, unlock the signer together, and
-//! take its responses away as QR codes. [`crate::handlers`] carries out what the log asks, as on a signer
-//! with a network.
+//! Support for air-gapped signers and their offline signing sessions.
+//!
+//! In a session, two *custodians* unlock the signer together, import the event log from a *medium*
+//! such as a USB stick, and carry its responses away as QR codes. The signer derives its work from
+//! the log, and [`crate::handlers`] executes it just as on a networked signer.
 
 pub mod changes;
 pub mod custodians;

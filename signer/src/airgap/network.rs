@@ -1,24 +1,25 @@
-//! Finds out whether an offline signer's host has a network. If it has one, the signer asks for
-//! no passphrase and does nothing.
+//! Detects whether an air-gapped signer's host has a network interface that is up (Linux only).
+//!
+//! The air-gap commands check this first, and exit without prompting for a passphrase if it does.
 
 use std::{fs, io};
 
-/// The interface by which programs of one host reach each other.
+/// The loopback interface, which can't reach other hosts.
 const LOOPBACK: &str = "lo";
 /// The flag of an interface that is up (`IFF_UP`, netdevice(7)).
 const FLAG_UP: u32 = 1;
 
-/// Returns the interfaces that are up, except the loopback. An interface without readable flags counts as
-/// up, to be safe.
+/// Returns the names of the interfaces that are up, except loopback. This fails closed: an
+/// interface whose flags can't be read counts as up.
 pub fn interfaces_up() -> io::Result<Vec<String>> {
     let table = fs::read_to_string("/proc/self/net/dev")?;
     let read_flags = |name: &str| fs::read_to_string(format!("/sys/class/net/{name}/flags")).ok();
     Ok(up(&table, read_flags))
 }
 
-/// Returns the interfaces of the table `/proc/self/net/dev` that are up.
+/// Returns the interfaces in `table`, the contents of `/proc/self/net/dev`, that are up.
 fn up(table: &str, read_flags: impl Fn(&str) -> Option<String>) -> Vec<String> {
-    // Two lines of titles, then a line for each interface, such as `eth0: 12 3 …`.
+    // Two header lines, then one line per interface, such as `eth0: 12 3 …`.
     let names = table.lines().skip(2).filter_map(|line| Some(line.split_once(':')?.0.trim()));
     let is_up = |name: &&str| {
         let text = read_flags(name);

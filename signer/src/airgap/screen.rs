@@ -1,21 +1,27 @@
-//! The console of an offline signer's host: lines that it shows, and lines that users type.
+//! Line-based terminal I/O for the prompts of an air-gapped signer.
+//!
+//! Output may include untrusted text, so it is sanitized. Input may be secret, so it is zeroized.
 
 use std::io::{self, BufRead, Write};
 
 use zeroize::Zeroizing;
 
+/// The terminal at which an air-gapped signer's custodians read messages and answer prompts.
 pub struct Screen<'a> {
     input: &'a mut dyn BufRead,
     out: &'a mut dyn Write,
 }
 
 impl<'a> Screen<'a> {
+    /// Creates a screen on the given streams, normally standard input and output.
     pub fn new(input: &'a mut dyn BufRead, out: &'a mut dyn Write) -> Self {
         Self { input, out }
     }
 
-    /// Shows one or more lines. Replaces control characters, because some texts come from the log or a
-    /// medium, and must not move the cursor or wipe what custodians should read.
+    /// Prints `text` and a newline, replacing all control characters except newlines.
+    ///
+    /// Some text comes from the log or from removable media, and must not be able to move the
+    /// cursor or erase what the custodians should read.
     pub fn say(&mut self, text: &str) -> io::Result<()> {
         let is_forbidden = |character: char| character.is_control() && character != '\n';
         let mut parts = text.split(is_forbidden);
@@ -26,16 +32,20 @@ impl<'a> Screen<'a> {
         writeln!(self.out)
     }
 
-    /// Wipes the terminal and its scrollback, for example after it showed seed words.
+    /// Clears the terminal and its scrollback, for example after showing a mnemonic.
     pub fn wipe(&mut self) -> io::Result<()> {
         write!(self.out, "\x1b[2J\x1b[3J\x1b[H")
     }
 
-    /// Asks a question, and returns the line without spaces around it.
+    /// Prints `question`, and returns the next input line, trimmed.
+    ///
+    /// # Errors
+    ///
+    /// [`io::ErrorKind::UnexpectedEof`] at the end of the input.
     pub fn ask(&mut self, question: &str) -> io::Result<Zeroizing<String>> {
         write!(self.out, "{question} ")?;
         self.out.flush()?;
-        // Long enough not to grow, because growing would leave a copy of a secret in memory.
+        // Allocate up front, because reallocating would leave a copy of a secret in memory.
         let mut line = Zeroizing::new(String::with_capacity(1024));
         if self.input.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

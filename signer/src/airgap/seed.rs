@@ -1,5 +1,8 @@
-//! The seed words of an offline signer. Custodians stamp them into steel, and type them back before
-//! the signer exists. Later the same words make the same signer on another host.
+//! The interactive ceremony that creates or restores an air-gapped signer's BIP 39 mnemonic.
+//!
+//! The signer's custodians stamp a new mnemonic into a steel backup plate, and type it back from
+//! there before the signer is created. The same mnemonic later recreates the same signer on another
+//! host.
 
 use std::io;
 
@@ -13,33 +16,36 @@ use zeroize::Zeroizing;
 
 use super::screen::Screen;
 
-/// 24 words stand for 32 bytes (BIP 39).
+/// The entropy of a 24-word mnemonic (BIP 39).
 const ENTROPY_BYTES: usize = 32;
-/// Each roll of a die has 2.58 bits of entropy, so 99 rolls have about 256.
+/// Each die roll has 2.58 bits of entropy, so 99 rolls have about 256.
 const ROLLS: usize = 99;
 
-/// The origin of an offline signer's words.
+/// Where an air-gapped signer's mnemonic comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SeedSource {
-    /// The host's random numbers.
+    /// The host's random number generator.
     Host,
-    /// The host's random numbers, together with rolls of a die. The words are secret if either is
-    /// random.
+    /// The host's random number generator mixed with die rolls. The mnemonic is unpredictable if
+    /// either source is.
     Dice,
-    /// The words of an existing signer, which custodians read from the steel.
+    /// An existing signer's mnemonic, which the custodians type in from its steel backup.
     Steel,
 }
 
+/// The reason why the mnemonic ceremony failed.
 #[derive(Debug, Error)]
 pub enum SeedError {
+    /// The entropy could not be encoded as a mnemonic.
     #[error(transparent)]
     Mnemonic(#[from] SeedPhraseError),
-    #[error("the console can't be used: {0}")]
+    /// Terminal I/O failed, or the input ended.
+    #[error("can't read from or write to the terminal: {0}")]
     Console(#[from] io::Error),
 }
 
-/// Returns new words after custodians have typed them back from the steel, or the words of an existing
-/// signer.
+/// Obtains the mnemonic from `source`. A new one is returned only after the custodians have typed
+/// it back correctly.
 pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     let entropy = match source {
         SeedSource::Host => Secret::random(ENTROPY_BYTES),
@@ -56,15 +62,15 @@ pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhras
     }
 }
 
-/// Shows the host's random numbers, asks for rolls of a die, and returns the SHA-256 of both as text, one
-/// after the other. So custodians can check with `sha256sum` that the host used both. It shows its
-/// numbers first, because otherwise it could choose them to fit the rolls.
+/// Shows the host's random bytes in hex, prompts for die rolls, and returns the SHA-256 of the two
+/// strings concatenated. Custodians can thus verify with `sha256sum` that the host used both. The
+/// host reveals its part first, so that it can't choose it to fit the rolls.
 fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
     let host_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
     screen.say(&format!("Write down the host's part first:\n{}", host_part.expose()))?;
     loop {
         let line = screen.ask(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
-        // Long enough not to grow, because growing would leave a copy in memory.
+        // Allocate up front, because reallocating would leave a copy in memory.
         let mut both_parts = Zeroizing::new(String::with_capacity(2 * ENTROPY_BYTES + line.len()));
         both_parts.push_str(host_part.expose());
         line.split_whitespace().for_each(|rolls| both_parts.push_str(rolls));
@@ -82,7 +88,8 @@ fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
     }
 }
 
-/// Wipes the screen once the custodians have stamped the words, so that they type from the steel.
+/// Shows the mnemonic, and clears the screen once it is stamped, so that the custodians must type
+/// it back from the steel.
 fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedError> {
     screen.say("\nStamp these words into steel, in this order:\n")?;
     for (number, word) in (1..).zip(mnemonic.to_text().expose().split(' ')) {
@@ -93,7 +100,7 @@ fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), S
     Ok(())
 }
 
-/// Lets custodians type words until their checksum is right.
+/// Prompts until the custodians type a mnemonic with a valid checksum.
 fn ask_for_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     loop {
         let line = screen.ask("Type all words from the steel, with spaces between them:")?;
@@ -108,7 +115,7 @@ fn ask_for_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
 mod tests {
     use super::*;
 
-    /// Returns the words, and everything that was on the screen.
+    /// Returns the mnemonic and everything that was printed.
     fn mnemonic_from(source: SeedSource, typed: &str) -> (Result<SeedPhrase, SeedError>, String) {
         let mut input = typed.as_bytes();
         let mut out = Vec::new();

@@ -1,32 +1,34 @@
-//! Tells by when an entry had certainly arrived, and where its waiting time begins. The server's
-//! date counts only if the entry arrived at most a minute after it.
+//! Bounds when each log entry arrived at this signer, and derives when its waiting period starts.
+//! The server's timestamp (`dated`) is trusted only if the entry arrived within a minute of it.
 //!
-//! This signer doesn't store an arrival for each entry. Now and then it writes a *mark*: by this
-//! time, all entries up to this position had arrived.
+//! Instead of storing an arrival time per entry, the signer periodically writes a *mark* to its
+//! journal: all entries up to this position had arrived by this time.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::Timestamp;
 
-/// If an entry arrives at most this many seconds after its date, waiting times and limits count from its date.
-/// So a server that dates entries wrongly gains at most this much.
+/// An entry that arrives within this many seconds of its timestamp is *prompt*, and its waiting
+/// periods and limits count from the timestamp. A server that backdates entries gains at most this
+/// much.
 const PROMPT_S: u64 = 60;
 
 pub(super) fn is_prompt(dated: Timestamp, arrived_by: Timestamp) -> bool {
     arrived_by <= dated.plus_seconds(PROMPT_S)
 }
 
-/// A line of the journal, which says that all entries up to a position had arrived by a time.
+/// A journal record stating that all entries up to a position had arrived by a given time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ArrivalMark {
+    /// The position of the last entry that the mark covers.
     pub position: u64,
-    /// The time at which this signer had read the entries, or witnesses had cosigned them.
+    /// The time by which this signer had read the entries, or witnesses had cosigned them.
     pub arrived_by: Timestamp,
 }
 
-/// The time by which each marked entry, and all before it, had arrived.
+/// An index from each marked position to the time by which all entries up to it had arrived.
 #[derive(Default)]
 pub(super) struct ArrivalMarks(BTreeMap<u64, Timestamp>);
 
@@ -37,7 +39,8 @@ impl ArrivalMarks {
             let time = times.entry(mark.position).or_insert(mark.arrived_by);
             *time = mark.arrived_by.min(*time);
         }
-        // If a later entry had arrived, so had the earlier ones. So the earliest later time counts for them too.
+        // Entries arrive in order, so a mark also bounds all earlier positions. Propagate the
+        // minimum backward.
         let mut earliest = None;
         for time in times.values_mut().rev() {
             *time = earliest.map_or(*time, |earlier: Timestamp| earlier.min(*time));
@@ -46,7 +49,7 @@ impl ArrivalMarks {
         Self(times)
     }
 
-    /// The time by which the entry had arrived.
+    /// Returns the time by which the entry had arrived, or `None` if no mark covers it.
     pub(super) fn arrived_by(&self, position: u64) -> Option<Timestamp> {
         self.0.range(position..).next().map(|(_, time)| *time)
     }
@@ -56,18 +59,18 @@ impl ArrivalMarks {
     }
 }
 
-/// A waiting time, which starts with an entry. Snapshots have these fields.
+/// The start of a waiting period that an entry triggers. These fields are serialized in snapshots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct WaitingTime {
     pub(super) position: u64,
-    /// The entry's date, from the server.
+    /// The entry's timestamp, as set by the server.
     pub(super) dated: Timestamp,
-    /// The earliest time by which the entry had certainly arrived.
+    /// The earliest time by which the entry is known to have arrived.
     pub(super) arrived_by: Timestamp,
 }
 
 impl WaitingTime {
-    /// The entry's date, or its arrival if it arrived late.
+    /// Returns the entry's timestamp, or its arrival time if it arrived late.
     pub(super) fn starts_at(&self) -> Timestamp {
         if self.is_late() { self.arrived_by } else { self.dated }
     }
@@ -76,8 +79,8 @@ impl WaitingTime {
         !is_prompt(self.dated, self.arrived_by)
     }
 
-    /// Notes that the entry had arrived by then, if that is earlier than known. Returns whether this
-    /// changes the waiting time.
+    /// Moves a late entry's arrival back to `known_by`, if that is earlier. Returns `true` if it
+    /// changed.
     pub(super) fn confirm_arrival(&mut self, known_by: Option<Timestamp>) -> bool {
         let earlier = known_by.filter(|known_by| self.is_late() && *known_by < self.arrived_by);
         self.arrived_by = earlier.unwrap_or(self.arrived_by);

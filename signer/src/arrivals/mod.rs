@@ -1,13 +1,17 @@
-//! Measures waiting times and limits by this signer's own clock too, because the server dates the
-//! entries (docs/decisions/0036-a-signers-own-time.md). A compromised server could hold an approval
-//! back, and date it so that its waiting time seems to be over.
+//! Enforces time locks, cooling-off periods and velocity limits by this signer's own clock.
 //!
-//! An entry has *arrived* when this signer has read it, or when most witnesses have cosigned it,
-//! whichever is earlier. If that is at most a minute after its date, the date counts. Otherwise the
-//! entry is *late*, and counts from its arrival.
+//! The server timestamps log entries, so a compromised server could withhold an approval and
+//! backdate it until its waiting period seems to be over. The signer therefore tracks arrival times
+//! as it follows the log, and checks them before it signs. See
+//! `docs/decisions/0036-a-signers-own-time.md`.
 //!
-//! A restarted signer reads its log again, and old entries must not look late then. So the
-//! journal has *marks*: each says that all entries up to a position had arrived by a time.
+//! An entry has *arrived* once this signer has read it or a majority of witnesses have cosigned it,
+//! whichever is earlier. If that is within a minute of its timestamp, the timestamp counts.
+//! Otherwise the entry is *late*, and counts from its arrival.
+//!
+//! A restarted signer replays its copy of the log, and old entries must not then appear late. Its
+//! *journal* (its durable local records) therefore holds *marks*, each stating that all entries up
+//! to a position had arrived by a given time.
 
 mod marks;
 
@@ -30,42 +34,44 @@ use strongroom_domain::{
 pub use marks::ArrivalMark;
 use marks::{ArrivalMarks, WaitingTime, is_prompt};
 
-/// The decision that starts a waiting time. The names are stored in the journal.
+/// The decision that starts a waiting period. The variant names are stored in the journal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitStart {
-    /// The approval of a payment with a time lock.
+    /// The approval of a transfer with a time lock.
     Transfer(TransferId),
-    /// The approval of a policy that takes effect later.
+    /// The approval of a policy change that takes effect after a delay.
     Policy(ProposalId),
-    /// A policy with new destinations, which must cool off.
+    /// A policy change that adds allowlist destinations, which starts their cooling-off period.
     Listed(ProposalId),
 }
 
-/// The beginning of a waiting time. A line of the journal.
+/// A journal record of when a waiting period started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Arrival {
-    /// The decision that the entry contains.
+    /// The decision that started it.
     pub start: WaitStart,
-    /// The entry's date if it arrived promptly, or else its arrival.
+    /// The entry's timestamp if it arrived promptly, and otherwise its arrival time.
     pub starts_at: Timestamp,
 }
 
-/// The arrival times in the journal.
+/// The arrival times loaded from the journal.
 #[derive(Clone, Default, Debug)]
 pub struct KnownArrivals {
+    /// The recorded starts of individual waiting periods.
     pub arrivals: Vec<Arrival>,
+    /// Upper bounds on when ranges of entries arrived.
     pub marks: Vec<ArrivalMark>,
-    /// The newest time in the journal. Far ahead if this signer's clock ever was.
+    /// The latest time in the journal. It may be far in the future if this signer's clock ever was.
     pub latest: Timestamp,
 }
 
 impl KnownArrivals {
-    /// Forgets what no waiting time and no limit needs any more.
+    /// Prunes records that are too old to affect any waiting period or limit.
     pub fn forget(&mut self, now: Timestamp) {
         self.arrivals.retain(|arrival| !is_past(arrival.starts_at, now));
-        // The last old mark is kept, because it shows that all entries before it are old, too.
+        // Keep the last expired mark, because it proves that all entries up to it are old too.
         let past = self.marks.iter().filter(|mark| is_past(mark.arrived_by, now));
         let last = past.max_by_key(|mark| (mark.position, Reverse(mark.arrived_by))).copied();
         self.marks.retain(|mark| !is_past(mark.arrived_by, now));
@@ -73,45 +79,45 @@ impl KnownArrivals {
     }
 }
 
-/// Whether everything that began then is over, whatever the policy is.
+/// Returns `true` if everything that started at `began_at` is over, under any policy.
 fn is_past(began_at: Timestamp, now: Timestamp) -> bool {
     began_at.plus_seconds(usage::KEEP_S) < now
 }
 
-/// The earliest time that it can be now. This signer's clock may be far ahead for a while, but entries
-/// aren't dated ahead.
+/// Returns a lower bound on the true time. This signer's clock may temporarily be far ahead, but
+/// entries are never postdated.
 fn earliest_now(happened: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
     happened.time.min(now)
 }
 
-/// The arrival times that still matter: of unfinished waiting times, and of requests that arrived
-/// late.
+/// Tracks the arrival times that still matter: those of unfinished waiting periods and of late
+/// transfer requests. Serialized as part of the signer's snapshots.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Arrivals {
-    /// When waiting times begin according to the journal, while the log copy is being read.
+    /// The journal's starts of waiting periods. Set only during replay.
     #[serde(skip)]
     starts: BTreeMap<WaitStart, Timestamp>,
-    /// The journal's marks, while the log copy is being read.
+    /// The journal's marks. Set only during replay.
     #[serde(skip)]
     marks: ArrivalMarks,
-    /// The newest time in the journal, while the log copy is being read.
+    /// The latest time in the journal. Set only during replay.
     #[serde(skip)]
     latest: Timestamp,
     /// The position of the last entry whose arrival matters.
     #[serde(skip)]
     newest: u64,
-    /// The entry that enrolled this signer, or 0 if it was there from the start. Up to that
-    /// entry, requests and destinations count from their dates.
+    /// The position of the entry that enrolled this signer, or 0 if it was there from genesis. Up
+    /// to this entry, requests and destinations count from their timestamps.
     trusted: u64,
-    /// Waiting times of unfinished transfers, and of policies that aren't in force yet.
+    /// The waiting periods of open transfers, and of policies that aren't in force yet.
     #[serde(with = "as_list")]
     waits: BTreeMap<WaitStart, WaitingTime>,
-    /// Policies that took effect after a delay, with the delay in seconds. No transaction is signed
-    /// until it is over by this signer's clock too.
+    /// Policies that took effect after a delay, with that delay in seconds. No transaction is
+    /// signed until it has also elapsed by this signer's clock.
     policies: Vec<(WaitingTime, u64)>,
-    /// New destinations that arrived late.
+    /// Allowlist additions that arrived late, by the proposal that made them.
     listed: BTreeMap<ProposalId, (WaitingTime, BTreeSet<(Network, Address)>)>,
-    /// Requests that arrived late, which count towards limits from their arrival.
+    /// Transfer requests that arrived late, which count toward velocity limits from their arrival.
     late: LateRequests,
     /// Arrival times that aren't in the journal yet.
     #[serde(skip)]
@@ -119,7 +125,8 @@ pub struct Arrivals {
 }
 
 impl Arrivals {
-    /// Adds what the journal knows to what a snapshot has, before the rest of the log copy is read.
+    /// Merges the journal's arrival times into this snapshot state. Call it before replaying the
+    /// rest of the signer's log copy.
     #[must_use]
     pub fn recall(mut self, journal: KnownArrivals) -> Self {
         let KnownArrivals { arrivals, marks, latest } = journal;
@@ -130,15 +137,18 @@ impl Arrivals {
         Self { starts, marks, latest, ..self }
     }
 
-    /// Called after the log copy was read. Later entries arrive when they are received.
+    /// Ends the replay of the log copy. Later entries count as arriving when they are received.
     pub fn opened(&mut self) {
         self.starts.clear();
         self.marks = ArrivalMarks::default();
         self.latest = Timestamp::default();
     }
 
-    /// Notes an event of a verified entry that arrived at `now`, unless the journal has an earlier
-    /// time for it. `state` is the one after this event, because the next one may close its proposal.
+    /// Tracks an event of a verified entry, which arrived at `now` unless the journal has an
+    /// earlier time for it.
+    ///
+    /// `state` must be the state immediately after this event, because the next one may close its
+    /// proposal.
     pub fn note(
         &mut self,
         happened: RecordedEvent<'_>,
@@ -157,8 +167,8 @@ impl Arrivals {
                 self.waits.insert(WaitStart::Policy(id), wait);
             }
             (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
-                // Until a policy's delay is over by this signer's clock, no transaction is signed
-                // (`require_waited`). So only those are forgotten whose delay is certainly over.
+                // No transaction is signed until a policy's delay has elapsed by this signer's
+                // clock (see `require_waited`), so prune only delays that have certainly elapsed.
                 let earliest_now = earliest_now(happened, now);
                 self.policies.retain(|(wait, delay_s)| {
                     wait.starts_at().plus_seconds(*delay_s) > earliest_now
@@ -168,8 +178,9 @@ impl Arrivals {
                 self.policies.extend(waited.map(|wait| (wait, delay_s)));
                 self.note_destinations(changed, happened, state, now);
             }
-            // The quorum that added this signer knew the policy, and the other signers counted the
-            // requests. But payments that wait must wait for this signer too.
+            // The quorum that enrolled this signer knew the policy, and the other signers counted
+            // the earlier requests. But time-locked transfers must still wait by this signer's
+            // clock.
             (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
                 if matches!(&changed.change, SignerChange::Enroll(signer) if signer.id == me) {
                     self.trust_dates_until(happened.head.position.get());
@@ -178,7 +189,7 @@ impl Arrivals {
             (Stream::Proposal(id), Event::Proposal(_))
                 if matches!(state.proposals.get(&id), Some(Proposal::Closed(_))) =>
             {
-                // Its policy never takes effect, or is in `policies` already.
+                // Its policy will never take effect, or is already in `policies`.
                 self.waits.remove(&WaitStart::Policy(id));
             }
             _ => {}
@@ -203,7 +214,7 @@ impl Arrivals {
                 self.waits.insert(start, wait);
                 return;
             }
-            // A policy that is tightened later may still require a waiting time.
+            // There is no time lock now, but a stricter policy may still impose one later.
             let wait = self.waiting_time(start, happened, now);
             if wait.is_late() {
                 self.waits.insert(start, wait);
@@ -216,6 +227,7 @@ impl Arrivals {
         }
     }
 
+    /// Makes a late transfer request count toward velocity limits from its arrival.
     fn note_request(
         &mut self,
         requested: &Requested,
@@ -232,6 +244,8 @@ impl Arrivals {
         }
     }
 
+    /// Prunes obsolete allowlist additions, and starts the cooling-off period of those in
+    /// `changed`.
     fn note_destinations(
         &mut self,
         changed: &PolicyChanged,
@@ -264,11 +278,13 @@ impl Arrivals {
         }
     }
 
-    /// Whether a limit or a cooling-off period must count from the entry's arrival, not its date.
+    /// Returns `true` if a limit or cooling-off period must count from the entry's arrival rather
+    /// than its timestamp.
     fn counts_from_arrival(&self, wait: &WaitingTime, now: Timestamp) -> bool {
         wait.is_late() && wait.position > self.trusted && !is_past(wait.arrived_by, now)
     }
 
+    /// Accepts the server's timestamps up to `position`, except for the time locks of transfers.
     fn trust_dates_until(&mut self, position: u64) {
         self.trusted = self.trusted.max(position);
         self.waits.retain(|start, _| matches!(start, WaitStart::Transfer(_)));
@@ -277,8 +293,8 @@ impl Arrivals {
         self.late.clear();
     }
 
-    /// The waiting time that starts with this entry. While the log copy is being read, the entry's
-    /// arrival comes from the journal, and is `now` if the journal lacks it.
+    /// Returns the waiting period that this entry starts. During replay the arrival time comes from
+    /// the journal, and defaults to `now` if the journal has none.
     fn waiting_time(
         &mut self,
         start: WaitStart,
@@ -294,7 +310,7 @@ impl Arrivals {
         WaitingTime { position, dated: happened.time, arrived_by }
     }
 
-    /// Like [`Self::waiting_time`], and records the time in the journal.
+    /// Like [`Self::waiting_time`], and also queues the start time for the journal.
     fn record_waiting_time(
         &mut self,
         start: WaitStart,
@@ -308,13 +324,16 @@ impl Arrivals {
         wait
     }
 
-    /// Notes that most witnesses had cosigned the entries up to the mark's position by its time.
-    /// So an entry that this signer got much later may not be late. Returns whether this changes any
-    /// waiting time.
+    /// Records that a majority of witnesses had cosigned the entries up to the mark's position by
+    /// its time, so that an entry which this signer received much later may not be late after all.
+    ///
+    /// Returns `true` if this changes any waiting period.
     pub fn prove(&mut self, mark: ArrivalMark) -> bool {
         self.confirm_arrivals(|position| (position <= mark.position).then_some(mark.arrived_by))
     }
 
+    /// Applies earlier arrival times from `known_by`, which maps a position to a bound. Returns
+    /// `true` if anything changed.
     fn confirm_arrivals(&mut self, known_by: impl Fn(u64) -> Option<Timestamp>) -> bool {
         let waits = self.waits.values_mut();
         let policies = self.policies.iter_mut().map(|(wait, _)| wait);
@@ -327,23 +346,24 @@ impl Arrivals {
         has_changed
     }
 
-    /// Takes the arrival times that aren't in the journal yet.
+    /// Takes the arrival times that have yet to be written to the journal.
     pub fn unwritten(&mut self) -> Vec<Arrival> {
         std::mem::take(&mut self.unwritten)
     }
 
-    /// The last entry that starts a waiting time or counts towards a limit. Nobody needs to know when
-    /// others arrived.
+    /// Returns the position of the last entry that starts a waiting period or counts toward a
+    /// limit. The arrival times of other entries are irrelevant.
     pub const fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Requests that arrived late, and don't count from their dates.
+    /// Returns the transfer requests that count from their late arrival instead of their
+    /// timestamps.
     pub const fn late(&self) -> &LateRequests {
         &self.late
     }
 
-    /// How many entries are remembered.
+    /// Returns the number of records held in memory.
     pub fn held(&self) -> usize {
         let journal = self.starts.len().saturating_add(self.marks.len());
         let waits = self.waits.len().saturating_add(self.policies.len());
@@ -352,8 +372,8 @@ impl Arrivals {
             .fold(journal, usize::saturating_add)
     }
 
-    /// Checks that the time locks of a transfer and of the policy in force are over by this
-    /// signer's clock.
+    /// Checks that a transfer's time lock, and the delay of the policy in force, have elapsed by
+    /// this signer's clock.
     pub(crate) fn require_waited(
         &self,
         transfer: TransferId,
@@ -400,7 +420,7 @@ fn check_waited(
     Err(Refusal::new(ErrorCode::TimeLock, reason))
 }
 
-/// The delay of a policy that a proposal asks for, or 0 for other proposals.
+/// Returns the delay in seconds of a proposed policy change, or 0 for other proposals.
 fn delay_of_policy(state: &State, proposal: ProposalId) -> u64 {
     let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
     let opened = votes.map(|votes| &votes.opened);

@@ -1,10 +1,13 @@
-//! Backups of key shares: splits a share's secret scalar among officers, and restores it. Uses
-//! Feldman's verifiable secret sharing (the dealer's part of RFC 9591, appendix C.2). Each shard is
-//! written as 24 words.
+//! Backups of MPC key shares: splits a share's secret scalar into *backup shards*, one per security
+//! officer, and rebuilds it from a threshold of them.
 //!
-//! The commitment is public and in the log, so each shard can be checked without the others. A
-//! shard reveals nothing about the key, and fewer shards than the threshold reveal nothing about
-//! the share.
+//! The `backup`, `drill` and `restore` commands of `strongroom-signer` use this module. The scheme
+//! is Feldman's verifiable secret sharing (the dealer's part of RFC 9591, appendix C.2), and each
+//! shard is written down as a 24-word mnemonic.
+//!
+//! The commitment is public and recorded in the event log, so each shard can be verified on its
+//! own. A shard reveals nothing about the key, and fewer shards than the threshold reveal nothing
+//! about the share.
 
 mod overlap;
 mod shards;

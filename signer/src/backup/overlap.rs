@@ -1,8 +1,10 @@
-//! Detects officers who would hold backup shards of several shares of one key.
+//! Detects security officers who would hold backup shards of several shares of one MPC key.
+//! `strongroom-signer backup` checks this before it hands out any shard.
 //!
-//! Shards work without a signer, the log or an approval. If the same two officers can restore enough shares of one
-//! epoch, those two hold the whole key, whatever its threshold. The audit control `backup-shards-are-separated`
-//! makes the same check after the fact.
+//! Shards can be combined without a signer, the log or an approval. If the same two officers can
+//! restore enough shares of one *epoch* (one generation of the key's shares), they hold the whole
+//! key, whatever its threshold. The audit control `backup-shards-are-separated` makes the same
+//! check after the fact.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +20,8 @@ pub struct ShardOverlap {
 }
 
 impl ShardOverlap {
-    /// Returns `None` if no officer of `planned` holds a shard of another share of the same epoch. Shares of
-    /// different epochs can't be combined.
+    /// Returns the overlap, or `None` if no officer of `planned` holds a shard of another share of
+    /// the same epoch. Shares of different epochs can't be combined.
     ///
     /// `recorded` must be every backup of the key, not only each signer's latest: a new backup doesn't invalidate
     /// the shards of an earlier one.

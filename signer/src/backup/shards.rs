@@ -1,5 +1,8 @@
-//! Splits 32 secret bytes, and joins them again. Each shard is checked against the commitment
-//! first, because wrong shards would give a wrong secret without an error.
+//! Splits the 32-byte scalar of an MPC key share into backup shards, one mnemonic per security
+//! officer, and rebuilds it (Feldman VSS).
+//!
+//! Each shard is first verified against the backup's public commitment, because interpolating wrong
+//! shards would silently yield a wrong secret.
 
 use std::collections::BTreeMap;
 
@@ -19,36 +22,42 @@ use strongroom_secrets::{
     hd::{SeedPhrase, SeedPhraseError},
 };
 
-/// The log accepts no backup with more officers.
+/// The event log rejects a backup with more officers.
 const MAX_OFFICERS: u16 = 10;
 
-/// The shards that officers typed, by their number, which starts at 1.
+/// The mnemonics that officers typed in, by shard number starting at 1.
 pub type BackupShards = BTreeMap<u16, SecretText>;
 
+/// The result of [`split`].
 pub struct Split {
-    /// In the order of the officers' numbers.
+    /// The secret shards. Index 0 holds shard number 1.
     pub shards: Vec<SeedPhrase>,
-    /// Feldman's commitment: as many compressed points as shards are needed.
+    /// The public Feldman commitment: one compressed point for each shard that a rebuild requires.
     pub commitment: Vec<Bytes>,
 }
 
-/// Never contains a word that somebody typed.
+/// The reason why a share could not be split or rebuilt. It never contains a word of a mnemonic.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BackupError {
+    /// The threshold or the number of officers is out of range.
     #[error(
         "{threshold} of {officers} officers is not possible: 2 <= threshold <= officers <= \
          {MAX_OFFICERS} must hold"
     )]
     Parameters { officers: u16, threshold: u16 },
+    /// The key isn't an MPC key, so it has no shares.
     #[error("{} keys have no shares that can be backed up", .0.name())]
     Protocol(Protocol),
+    /// Shard `number` is not a valid mnemonic.
     #[error("shard {number}: {source}{}", describe(*wrong_word))]
     Mnemonic {
         number: u16,
         source: SeedPhraseError,
-        /// The number of the word, if only one is wrong.
+        /// The position of the wrong word, if exactly one is wrong.
         wrong_word: Option<usize>,
     },
+    /// Shard `number` is a valid mnemonic, but doesn't match the commitment.
     #[error(
         "shard {number} doesn't belong to this backup: it is from another key, signer, epoch or \
          officer, or it was changed{}",
@@ -56,16 +65,19 @@ pub enum BackupError {
     )]
     Foreign {
         number: u16,
-        /// The number of the word, if only one is wrong.
+        /// The position of the wrong word, if exactly one is wrong.
         wrong_word: Option<usize>,
     },
+    /// There are fewer shards than the backup's threshold.
     #[error("there are {actual} shards, but the backup needs {needed}")]
     TooFew { actual: usize, needed: usize },
+    /// The commitment could not be decoded.
     #[error("the backup's commitment in the log is malformed")]
     Commitment,
     /// A bug: the shards match the commitment, but their result doesn't.
     #[error("the restored scalar doesn't match the commitment")]
     Rebuilt,
+    /// The share is not a valid scalar, or splitting it failed.
     #[error("can't split the share: {0}")]
     Share(String),
 }
@@ -74,7 +86,13 @@ fn describe(wrong_word: Option<usize>) -> String {
     wrong_word.map_or_else(String::new, |place| format!("; only word {place} is wrong"))
 }
 
-/// Splits a share's secret scalar, in its protocol's encoding.
+/// Splits a share's secret scalar into `officers` shards, any `threshold` of which rebuild it.
+/// `share` is in the scalar encoding of `protocol`.
+///
+/// # Errors
+///
+/// [`BackupError::Parameters`] unless `2 <= threshold <= officers <= 10`, and
+/// [`BackupError::Protocol`] if the key isn't an MPC key.
 pub fn split(
     protocol: Protocol,
     share: &Secret,
@@ -87,7 +105,8 @@ pub fn split(
     }
 }
 
-/// Checks one shard. If only one word is wrong, the error says which one.
+/// Verifies one shard against the commitment. If exactly one word is wrong, the error identifies
+/// it.
 pub fn check(
     protocol: Protocol,
     commitment: &[Bytes],
@@ -100,7 +119,8 @@ pub fn check(
     }
 }
 
-/// Checks the shards and restores the scalar. There may be more shards than needed.
+/// Verifies the shards and rebuilds the scalar. There may be more shards than the threshold, but
+/// all must be valid.
 pub fn rebuild(
     protocol: Protocol,
     commitment: &[Bytes],

@@ -1,5 +1,7 @@
-//! `strongroom-signer address`: shows an address that this signer derived from its own key, so that
-//! users can compare it with what the server shows.
+//! `strongroom-signer address`: derives a wallet address from this signer's own key material.
+//!
+//! A compromised server could show a false deposit address, so operators use this command to verify
+//! one independently.
 
 use std::io::{Write, stdout};
 
@@ -18,22 +20,22 @@ use crate::Failure;
 pub(crate) struct Arguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The wallet's id
+    /// The wallet's ID
     #[arg(long)]
     wallet: WalletId,
-    /// The number of a deposit address
+    /// The index of a deposit address
     #[arg(long, conflicts_with = "address", required_unless_present = "address")]
     index: Option<u32>,
-    /// Show the change address with this number
+    /// Show the change address at this index instead
     #[arg(long, requires = "index")]
     change: bool,
-    /// Check whether the wallet has this address
+    /// Check whether this address belongs to the wallet
     #[arg(long)]
     address: Option<Address>,
 }
 
-/// Works while the signer runs, but may miss the newest entries, because the signer writes up to a mebibyte of them
-/// to disk later.
+/// Runs the command. It is safe while the signer runs, but may miss the newest log entries, because
+/// the signer buffers up to 1 MiB of them.
 pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let query = match (arguments.index, arguments.address) {
@@ -55,7 +57,7 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The public key of this signer's own share or token key.
+/// Returns the public key from this signer's own share or HSM key, rather than from the log.
 fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, Failure> {
     let protocol = active.plan.protocol;
     if let Some(kind) = KeyKind::for_protocol(protocol) {

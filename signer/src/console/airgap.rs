@@ -1,5 +1,9 @@
-//! `strongroom-signer airgap`: two custodians unlock an offline signer, give it the log, and take its
-//! responses away as QR codes. `custodians` names others.
+//! The interactive commands of an air-gapped signer.
+//!
+//! `strongroom-signer airgap` runs an offline signing session: two *custodians* unlock the signer
+//! with their passphrases, import the event log from removable media or QR codes, and carry its
+//! responses away as QR codes. `strongroom-signer custodians` replaces the custodians, and [`init`]
+//! creates the signer. All of them refuse to run while a network interface is up.
 
 use std::{
     fs::File,
@@ -35,34 +39,36 @@ use crate::{Failure, pinned_genesis};
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// The signer's directory
+    /// The signer's data directory
     #[arg(long)]
     data: PathBuf,
-    /// The medium, or the file on it that `strongroom airgap export` wrote
+    /// The removable medium, or the file on it that `strongroom airgap export` wrote
     #[arg(long = "in", value_name = "PATH", required_unless_present = "scan")]
     medium: Option<PathBuf>,
-    /// Read QR codes instead. A hand scanner types them, or `zbarcam --raw` prints them
+    /// Read QR codes from standard input instead, from a handheld scanner or `zbarcam --raw`
     #[arg(long, conflicts_with = "medium")]
     scan: bool,
-    /// File with the `[hsm]` settings of `signer.toml`, if keys are in an HSM
+    /// A file with the `[hsm]` settings of `signer.toml`, if keys are in an HSM
     #[arg(long, value_name = "FILE")]
     hsm: Option<PathBuf>,
 }
 
 #[derive(Args)]
 pub(crate) struct CustodiansArguments {
-    /// The signer's directory
+    /// The signer's data directory
     #[arg(long)]
     data: PathBuf,
-    /// The id of a user who is a custodian from now on. Repeat it for each one
+    /// The user ID of a custodian. Repeat for each one; together they replace the current
+    /// custodians
     #[arg(long = "custodian", value_name = "USER", required = true)]
     custodians: Vec<UserId>,
 }
 
-/// The difference between the time that custodians typed and the host's clock, in microseconds. It wraps around if
-/// the clock is ahead. A static, because [`SignerParts::clock`] is a function without arguments.
+/// The time that the custodians typed minus the host's clock, in microseconds, wrapping if
+/// negative. This is a static because [`SignerParts::clock`] is a plain function without arguments.
 static CLOCK_CORRECTION: AtomicU64 = AtomicU64::new(0);
 
+/// Returns the host's time with the custodians' correction applied.
 fn custodians_time() -> Timestamp {
     Timestamp::from_micros(now().micros().wrapping_add(CLOCK_CORRECTION.load(Ordering::Relaxed)))
 }
@@ -73,13 +79,13 @@ fn require_no_network() -> Result<(), Failure> {
         return Ok(());
     }
     let reason = format!(
-        "this host has a network ({}): unplug it and switch radios off, then try again",
+        "this host has a network ({}): unplug it and turn off wireless, then try again",
         up.join(", ")
     );
     Err(reason.into())
 }
 
-/// Creates an offline signer that any two of these custodians unlock.
+/// Creates an air-gapped signer that any two of `custodians` can unlock.
 pub(crate) fn init(
     data: &Path,
     name: &str,
@@ -100,7 +106,8 @@ pub(crate) fn init(
     Ok(enrollment)
 }
 
-/// Lets two of the custodians name those who follow them.
+/// Has two current custodians unlock the signer, and replaces the custodians with those in
+/// `arguments`.
 pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
@@ -115,16 +122,17 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
     Ok(())
 }
 
+/// Prompts each user to choose and confirm a passphrase.
 fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, Failure> {
     let mut custodians = Vec::new();
     for id in ids {
         let passphrase = ask_passphrase(screen, &format!("{id}, choose a passphrase, alone:"))?;
         if ask_passphrase(screen, "Type it again:")? != passphrase {
-            return Err(format!("{id} typed two different passphrases: begin again").into());
+            return Err(format!("{id} typed two different passphrases: start again").into());
         }
         custodians.push(Custodian { id: *id, passphrase });
     }
-    // Unsuitable custodians are refused now, before anybody writes down a seed.
+    // Fail now, before the custodians write down a mnemonic.
     check(&custodians)?;
     Ok(custodians)
 }
@@ -137,7 +145,7 @@ fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, Fai
     Ok(Secret::new(typed.as_bytes().to_vec()))
 }
 
-/// Lets two different custodians type their passphrases.
+/// Prompts two custodians to identify themselves and type their passphrases.
 fn choose_two_custodians(
     data: &Path,
     screen: &mut Screen<'_>,
@@ -162,6 +170,7 @@ fn choose_custodian(
     Ok(Custodian { id, passphrase: ask_passphrase(screen, "Your passphrase:")? })
 }
 
+/// Runs an offline signing session, from unlocking the signer to showing its responses.
 pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
@@ -178,11 +187,12 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     };
     let custodians = [first.id, second.id].into();
     let completed_session = read_log(&signer, medium, screen).and_then(|()| {
-        // The medium may have been plugged in since the first check, and a USB stick can also be a network card.
+        // Check again: the medium may have been plugged in since, and a USB stick can also be a
+        // network adapter.
         require_no_network()?;
         Ok(signer.run_offline_session(SessionAttendees { custodians, seal }, screen)?)
     });
-    // The signer is closed even after an error, because the entries that it verified before stay valid.
+    // Close the signer even after an error, because the entries verified so far remain valid.
     let closed = signer.close();
     let completed_session = completed_session?;
     closed?;
@@ -190,13 +200,13 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
         "\nOffline session {} is over. Scan its responses next.",
         completed_session.number
     ))?;
-    // `show_responses` reads the standard input too, and would wait for this lock forever.
+    // `show_responses` also reads standard input, and would deadlock on this lock.
     drop(input);
     show_responses(&completed_session)
 }
 
-/// Asks for the date and time, because some hosts have no battery for their clock, and the signer measures time locks
-/// by it.
+/// Has the custodians confirm or correct the time, because the signer measures time locks by it and
+/// some hosts have no battery-backed clock.
 fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
     loop {
         let time = custodians_time();
@@ -236,6 +246,7 @@ fn medium_file(path: &Path) -> PathBuf {
     if path.is_dir() { path.join(MEDIUM_FILE) } else { path.to_owned() }
 }
 
+/// Reads scanned QR codes from the input until the export is complete.
 fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
     let mut scan = Scan::default();
     screen.say("Scan the codes of `strongroom airgap export --qr`.")?;
@@ -248,7 +259,8 @@ fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Reads the log, and shows what custodians should know and compare.
+/// Imports the log, and shows its size and check words (a short encoding of its Merkle root) for
+/// comparison with a witness, followed by what has changed.
 fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> Result<(), Failure> {
     let read = medium::read(signer, medium)?;
     let tree = signer.tree();
@@ -280,8 +292,8 @@ fn show_responses(completed_session: &OfflineSessionCompleted) -> Result<(), Fai
     let responses = serde_json::to_vec(completed_session)?;
     let shown = show((Content::Ours, &responses), &mut stdout(), until_enter());
     if let Err(CodeError::TooMuch { .. }) = shown {
-        let reason = "the responses are too long for QR codes: visit the signer again, and leave \
-                       some payments for another offline session";
+        let reason = "the responses are too long for QR codes: run the session again, and leave \
+        some payments for another offline session";
         return Err(reason.into());
     }
     Ok(shown?)

@@ -1,5 +1,9 @@
-//! `strongroom-signer backup`: splits this signer's share of a key into one shard for each officer.
-//! Shards are only shown on the screen, unless `--to-files` is given.
+//! `strongroom-signer backup`: splits this signer's share of an MPC key into *backup shards*, one
+//! mnemonic for each security officer.
+//!
+//! Shards are only shown on the terminal, unless `--to-files` is given. The command also writes a
+//! signed *confirmation*, which the operator submits to the server so that the event log records
+//! the backup. An *epoch* is one generation of the key's shares.
 
 use std::{
     collections::BTreeSet,
@@ -25,36 +29,38 @@ use crate::Failure;
 pub(crate) struct Arguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's id
+    /// The key's ID
     #[arg(long)]
     key: KeyId,
-    /// The users who get a shard, by their ids in the governance configuration and in the order of the shards
+    /// The user IDs of the security officers who each get a shard, in shard order
     #[arg(long, value_delimiter = ',', required = true)]
     officers: Vec<UserId>,
-    /// How many shards restore the share
+    /// The number of shards required to restore the share
     #[arg(long)]
     threshold: u16,
     /// Make the backup even if some of its officers hold shards of another share of this key. Fewer
     /// people can then rebuild the whole key, and auditors see an exception
     #[arg(long)]
     allow_shared_officers: bool,
-    /// Write each shard to a file with mode 0600 in this directory, and don't show it. For ceremonies
-    /// that print the files, and for tests
+    /// Write each shard to a file with mode 0600 in this directory instead of showing it. For
+    /// ceremonies that print the files, and for tests
     #[arg(long)]
     to_files: Option<PathBuf>,
-    /// The output file with the signer's confirmation. It is public, and belongs to `POST
-    /// /api/v1/keys/{key}/backups`
+    /// The output file for the signer's confirmation. It is not secret. Submit it to
+    /// `POST /api/v1/keys/{key}/backups`
     #[arg(long)]
     confirmation: PathBuf,
 }
 
-/// Works while the signer runs. After a crash, destroy the shards and start again.
+/// Runs the command, which is safe while the signer runs. After a crash, destroy the shards and
+/// start again.
 pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     let is_at_terminal = stdin().is_terminal() && stdout().is_terminal();
     if arguments.to_files.is_none() && !is_at_terminal {
         return Err("run this at a terminal to see the shards, or add --to-files".into());
     }
-    // Root stays root, because the output goes to a directory that the signer's user may not write to.
+    // Don't drop root privileges, because the signer's user may not be able to write to the output
+    // directory.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
     let share = opened.held_share(active)?;
@@ -81,7 +87,8 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
             None => show(&title, shard)?,
         }
     }
-    // Written last. Otherwise the log could count a backup of which an officer never got a shard.
+    // Write the confirmation last, so that the log can't record a backup whose shards weren't all
+    // handed out.
     write_confirmation(&arguments.confirmation, &confirmation)?;
     let path = arguments.confirmation.display();
     writeln!(
@@ -93,8 +100,8 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Tells the operator who could rebuild the key, before any shard leaves this process. A shard can't
-/// be taken back, so a known overlap is an error unless the operator has allowed it.
+/// Warns the operator about who could rebuild the key, before any shard leaves this process. A
+/// shard can't be revoked, so a known overlap is an error unless the operator has allowed it.
 fn warn_before_backup(
     opened: &OpenedSigner,
     arguments: &Arguments,
@@ -154,8 +161,8 @@ fn describe_overlap(overlap: &ShardOverlap, key_threshold: u16) -> String {
     sentences.join(" ")
 }
 
-/// Checks that the first shards restore the share, and that the commitment matches its public
-/// point.
+/// Checks that the first `threshold` shards restore the share, and that the commitment matches the
+/// share's public point.
 fn check_shards(
     split: &Split,
     share: &dyn KeyShare,
@@ -172,7 +179,7 @@ fn check_shards(
     Err("the shards don't restore the share, so none was given out".into())
 }
 
-/// This signer's signed confirmation of the backup.
+/// Builds and signs the confirmation of the backup, and checks that the log would accept it.
 fn confirmation(
     opened: &OpenedSigner,
     arguments: &Arguments,
@@ -196,13 +203,14 @@ fn confirmation(
     };
     let text = approval_message::backup(governance.log, arguments.key, &backup);
     backup.signature = opened.identity.sign_text(&text);
-    // The log would refuse a wrong backup only after the officers have their shards, for example if one of them has two.
+    // Dry-run the command now. The server would reject an invalid backup (say, one officer with two
+    // shards) only after the shards were handed out.
     let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };
     decide(state, record, backup.taken_at)?;
     Ok(backup)
 }
 
-/// Shows a shard on the terminal's second screen until its officer presses Enter.
+/// Shows a shard on the terminal's alternate screen until its officer presses Enter.
 fn show(title: &str, shard: &SeedPhrase) -> Result<(), Failure> {
     let _screen = typing::SecondScreen::open()?;
     let mut out = stdout();

@@ -1,4 +1,5 @@
-//! The options by which a command finds the signer's files.
+//! Command-line options that locate the signer's configuration and data directory, shared by the
+//! `strongroom-signer` subcommands.
 
 use std::path::PathBuf;
 
@@ -12,7 +13,7 @@ pub(crate) const DEFAULT_CONFIG: &str = "/etc/strongroom/signer.toml";
 
 #[derive(Args)]
 pub(crate) struct SignerConfigFile {
-    /// The signer's configuration
+    /// The signer's configuration file
     #[arg(long, value_name = "FILE", default_value = DEFAULT_CONFIG)]
     pub(crate) config: PathBuf,
 }
@@ -22,8 +23,8 @@ impl SignerConfigFile {
         Config::read(&self.config)
     }
 
-    /// Reads the configuration. If root runs the command, it continues as the owner of the signer's
-    /// directory, because the signer couldn't read files that root creates there.
+    /// Reads the configuration and, if running as root, switches to the owner of the data
+    /// directory. Otherwise the signer couldn't read the files that the command creates there.
     pub(crate) fn read_as_owner(&self) -> Result<Config, Failure> {
         let config = self.read()?;
         act_as_owner_of(&config.data)?;
@@ -31,18 +32,18 @@ impl SignerConfigFile {
     }
 }
 
-/// The options of a command that an air-gapped signer has too.
+/// The options of a command that works on both networked and air-gapped signers.
 #[derive(Args)]
 pub(crate) struct SignerDirectory {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The directory of an air-gapped signer, which has no configuration
+    /// The data directory of an air-gapped signer, which has no configuration file
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "config")]
     data: Option<PathBuf>,
 }
 
 impl SignerDirectory {
-    /// Returns the signer's directory. If root runs the command, it continues as the directory's owner.
+    /// Returns the data directory and, if running as root, switches to its owner.
     pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, Failure> {
         let data = match &self.data {
             Some(data) => data.clone(),

@@ -1,5 +1,8 @@
-//! Commands that operators use at a signer's host. Most of them can be used while the signer runs,
-//! because they don't open its journal, and write to no file that the signer writes to.
+//! The `strongroom-signer` subcommands that operators run on a signer's host. They are unrelated to
+//! the web console.
+//!
+//! Most are safe while the signer runs, because they neither open its *journal* (its exclusively
+//! locked, durable records) nor write to any file that the signer writes to.
 
 pub(crate) mod address;
 pub(crate) mod backup;
@@ -28,15 +31,15 @@ use strongroom_signer::{
 
 use crate::{Failure, pinned_genesis};
 
-/// A signer's identity and log, opened by a command.
+/// A signer's unlocked identity and verified log state, as a subcommand uses them.
 pub(crate) struct OpenedSigner {
     pub(crate) config: Config,
     pub(crate) identity: Identity,
     pub(crate) sealer: Sealer,
     pub(crate) stores: KeyStores,
-    /// The state of the log's copy on this host, which may lack the newest entries.
+    /// The state derived from this host's copy of the event log, which may lack the newest entries.
     pub(crate) audited: VerifiedState,
-    /// Every backup in that copy, by key. The state has only the latest one of each signer.
+    /// Every backup recorded in that copy, by key. The state keeps only each signer's latest one.
     backups: BTreeMap<KeyId, Vec<BackedUp>>,
 }
 
@@ -66,7 +69,8 @@ impl OpenedSigner {
         ShareName { key: active.plan.key.0, signer: self.identity.signer(), epoch: active.epoch }
     }
 
-    /// The share of the epoch in use, if this signer holds it according to the log.
+    /// Loads this signer's share of the key's current epoch (generation of shares), and checks that
+    /// the log assigns it to this signer.
     fn held_share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, Failure> {
         let protocol = active.plan.protocol;
         let share = self.share_name(active).load(&self.sealer, &self.config.data, protocol)?;
@@ -76,14 +80,14 @@ impl OpenedSigner {
         Ok(share)
     }
 
-    /// A key that signers have generated according to the log, even if it is in quarantine.
+    /// Returns a key that the log shows as generated, even if it is quarantined.
     pub(crate) fn active(&self, key: KeyId) -> Result<&ActiveKey, Failure> {
         let logged_key = self.audited.state().keys.get(&key);
         Ok(logged_key.ok_or("this signer's log doesn't contain that key")?.existing()?)
     }
 }
 
-/// The host's clock.
+/// Returns the time on the host's clock.
 pub(crate) fn now() -> Timestamp {
     SystemTime::now().into()
 }
@@ -92,7 +96,7 @@ pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into())
 }
 
-/// Writes this signer's confirmation of a backup or a drill to a new file.
+/// Writes this signer's confirmation of a backup or recovery drill to a new JSON file.
 fn write_confirmation(path: &Path, confirmation: &impl serde::Serialize) -> Result<(), Failure> {
     let json = serde_json::to_string_pretty(confirmation)? + "\n";
     Ok(write_durably(path, json.as_bytes(), IfExists::Keep)?)

@@ -1,6 +1,9 @@
-//! `strongroom-signer offline`: manages a cosigner's key on an air-gapped host. The key's
-//! words are shown once, on a terminal. Before the key signs, a user types the amount and the
-//! fee.
+//! `strongroom-signer offline`: a standalone multisig cosigner on an air-gapped host.
+//!
+//! Unlike an air-gapped signer, it doesn't follow the event log: it works from a wallet descriptor
+//! and PSBTs alone. The key's mnemonic is shown once, on a terminal, and the user must type a
+//! transaction's amount and fee before the key signs it. A cosigner's `place` is its index among
+//! the descriptor's keys.
 
 use std::{
     io::{IsTerminal, Write, stdout},
@@ -32,23 +35,23 @@ use crate::Failure;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Create a key in an encrypted file, and show its words once. They are the only other copy
+    /// Create a key in an encrypted file, and show its mnemonic once. That is the only backup
     New(File),
-    /// Restore a key from its words, which you type
+    /// Restore a key from its mnemonic
     Restore(File),
-    /// Print an account's public key for a wallet's descriptor
+    /// Print an account's extended public key, for use in a wallet descriptor
     Xpub(Account),
-    /// Show what a PSBT does. Sign it after you have agreed
+    /// Review a PSBT, and sign it after confirmation
     Sign(Sign),
-    /// Show the cosigners of a new key. Sign a proof that your key works after you have agreed
+    /// Review the cosigners of a new key, and sign a proof of possession after confirmation
     Prove(Prove),
-    /// Print the descriptor of a wallet, for all hosts and wallet software that use it. Needs no
+    /// Print a wallet's descriptor, for every host and wallet application that uses it. Needs no
     /// key
     Descriptor(Wallet),
-    /// Print an address of a wallet, to compare it with another host's. Needs no key
+    /// Print a wallet address, to compare it with another host's. Needs no key
     Address(Address),
-    /// Combine signed PSBTs of a transaction, and print the complete transaction in hexadecimal.
-    /// Needs no key
+    /// Combine the signed PSBTs of a transaction, and print the final transaction in hex. Needs no
+    /// key
     Combine(Combine),
 }
 
@@ -81,7 +84,7 @@ pub(crate) struct Prove {
     message: PathBuf,
 }
 
-/// The options that name a wallet.
+/// The options that identify a wallet.
 #[derive(Args)]
 struct WalletFile {
     /// The wallet's network, for example `litecoin`
@@ -115,29 +118,29 @@ pub(crate) struct Sign {
 
 #[derive(Args)]
 pub(crate) struct Wallet {
-    /// The wallet's network, which determines how keys are written
+    /// The wallet's network, which determines how extended keys are encoded
     #[arg(long)]
     network: Network,
-    /// Where signatures are checked
+    /// The wallet's script type
     #[arg(long)]
     script_type: ScriptTypeArgument,
     /// How many cosigners must sign
     #[arg(long)]
     threshold: usize,
-    /// A cosigner's key from `xpub` or a hardware device. Repeat it for each cosigner
+    /// A cosigner's key, from `xpub` or a hardware wallet. Repeat for each cosigner
     #[arg(long = "key", required = true)]
     keys: Vec<String>,
-    /// Print one descriptor for deposit addresses and one for change addresses, for software
-    /// without BIP 389
+    /// Print separate descriptors for deposit and change addresses, for software that doesn't
+    /// support BIP 389
     #[arg(long)]
     branches: bool,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum ScriptTypeArgument {
-    /// In a witness script. Works with all hardware devices and HSMs
+    /// SegWit v0 witness script. Works with all hardware wallets and HSMs
     P2wsh,
-    /// In a tapscript, with smaller BIP 340 signatures
+    /// Taproot script path, with smaller BIP 340 signatures
     P2tr,
 }
 
@@ -145,10 +148,10 @@ enum ScriptTypeArgument {
 pub(crate) struct Address {
     #[command(flatten)]
     wallet: WalletFile,
-    /// The address's number, from 0
+    /// The address index, starting at 0
     #[arg(long)]
     index: u32,
-    /// Print the change address with this number
+    /// Print the change address at this index instead
     #[arg(long)]
     change: bool,
 }
@@ -157,7 +160,7 @@ pub(crate) struct Address {
 pub(crate) struct Combine {
     #[command(flatten)]
     wallet: WalletFile,
-    /// A signed PSBT. Repeat it for each
+    /// A signed PSBT. Repeat for each one
     #[arg(long = "psbt", required = true)]
     psbts: Vec<PathBuf>,
 }
@@ -205,7 +208,7 @@ fn address(arguments: &Address) -> Result<(), Failure> {
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let path = AddressPath { branch, index: arguments.index };
     let address = arguments.wallet.read()?.address(chain, path);
-    let address = address.ok_or("the number must be below 2147483648")?;
+    let address = address.ok_or("the index must be below 2147483648")?;
     writeln!(stdout(), "{address}")?;
     Ok(())
 }
@@ -215,7 +218,8 @@ fn combine(arguments: &Combine) -> Result<(), Failure> {
     let wallet = arguments.wallet.read()?;
     let psbts = arguments.psbts.iter().map(|path| decode_psbt(read_file(path)?));
     let psbts = psbts.collect::<Result<Vec<_>, _>>()?;
-    // Only one of them must contain the transaction's inputs. Others may have only signatures.
+    // Only one PSBT needs to describe the transaction's inputs. The others may carry just
+    // signatures.
     let readings = psbts.iter().map(|psbt| PartlySigned::read(chain, &wallet, psbt));
     let unsigned = readings.reduce(Result::or).ok_or("add --psbt")??.unsigned;
     let mut signatures = Vec::new();
@@ -234,10 +238,10 @@ fn open(file: &File) -> Result<Cosigner, Failure> {
 fn new(file: &File) -> Result<(), Failure> {
     let mut out = stdout();
     if !out.is_terminal() {
-        return Err("the words are only shown on a terminal, not in a file or pipe".into());
+        return Err("the mnemonic is only shown on a terminal, not in a file or pipe".into());
     }
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
-    // 32 bytes are 24 words.
+    // 32 bytes of entropy make a 24-word mnemonic.
     let mnemonic = SeedPhrase::from_entropy(&Secret::random(32))?;
     let key = store_key(&file.data, &passphrase, &mnemonic)?;
     let screen = SecondScreen::open()?;
@@ -282,7 +286,7 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
         return Err(format!("nothing was signed: you didn't type `{}`", review.confirmation).into());
     }
     let mut parts = offered.unsigned.partials(&psbt).unwrap_or_default();
-    // The new signature replaces an earlier one of this cosigner.
+    // The new signature replaces any earlier one from this cosigner.
     parts.retain(|part| part.place != place);
     parts.push(key.sign(&offered.unsigned)?);
     let signed = offered.unsigned.psbt_with(&parts)?;
@@ -291,7 +295,8 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the cosigner's number and signature as JSON, for `strongroom key proof import`.
+/// Signs a proof of possession after confirmation, and prints the cosigner's number and signature
+/// as JSON for `strongroom key proof import`.
 fn prove(arguments: &Prove) -> Result<(), Failure> {
     let proving: ProofOfPossessionMessage =
         String::from_utf8(read_file(&arguments.message)?)?.parse()?;
@@ -319,12 +324,12 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads a line that a user types.
+/// Reads a line from standard input, and fails at its end.
 fn read_answer() -> Result<Zeroizing<String>, Failure> {
     line()?.ok_or_else(|| "nothing was typed".into())
 }
 
-/// Reads a PSBT, which is binary (BIP 174), but which users also write in base64.
+/// Returns a PSBT in binary form (BIP 174), decoding it from base64 if necessary.
 fn decode_psbt(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
     if bytes.starts_with(b"psbt") {
         return Ok(bytes);

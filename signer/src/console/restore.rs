@@ -1,9 +1,10 @@
-//! `strongroom-signer restore` and `drill`: restore a share from officers' shards, or test that the
-//! shards would restore it.
+//! `strongroom-signer restore` and `drill`: rebuild an MPC key share from the security officers'
+//! backup shards, or test that the shards would rebuild it.
 //!
-//! A restored share never signs. It lets the signer join a change that gives all participants new shares.
-//! Usually helpers, which are other participants, compute a share for a signer that joins. A change
-//! without helpers is one in which a backup is restored.
+//! A restored share never signs. It only lets the signer join a reshare (a *change*), which gives
+//! all participants new shares and starts a new *epoch*. Normally other participants, the
+//! *helpers*, compute the share of a joining signer. A change without helpers means that the share
+//! comes from a backup.
 
 use std::{
     io::{Write, stdout},
@@ -26,7 +27,7 @@ use crate::Failure;
 pub(crate) struct RestoreArguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's id
+    /// The key's ID
     #[arg(long)]
     key: KeyId,
 }
@@ -35,26 +36,26 @@ pub(crate) struct RestoreArguments {
 pub(crate) struct DrillArguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The key's id
+    /// The key's ID
     #[arg(long)]
     key: KeyId,
-    /// The output file with the signer's confirmation. It is public, and belongs to `POST
-    /// /api/v1/keys/{key}/drills`
+    /// The output file for the signer's confirmation. It is not secret. Submit it to
+    /// `POST /api/v1/keys/{key}/drills`
     #[arg(long)]
     confirmation: PathBuf,
 }
 
-/// Restores the scalar of a share of the epoch in use. A quorum must have approved a change in
-/// which this signer joins without helpers. That change then creates new shares.
+/// Restores the scalar of a share of the current epoch. A quorum must have approved a reshare that
+/// this signer joins without helpers, which then creates new shares.
 pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
-    // Locks the journal, so the signer can't be running.
+    // Taking the journal lock ensures that the signer isn't running.
     let _journal = SigningHistory::open(&opened.config.data.join("journal"))?;
     let active = opened.active(arguments.key)?;
     let (backup, participant) = approved_backup(&opened, active)?;
     let name = opened.share_name(active);
     let protocol = active.plan.protocol;
-    // The share was restored before, or never lost.
+    // Nothing to do if the share was already restored, or was never lost.
     if name.load_scalar(&opened.sealer, &opened.config.data, protocol).is_ok() {
         writeln!(stdout(), "this signer already has that share")?;
         return Ok(());
@@ -67,7 +68,8 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     }
     let shards = typing::shards(protocol, backup)?;
     let scalar = rebuild(protocol, &backup.commitment, &shards)?;
-    // The scalar is checked before it is stored, because from then on this signer counts as having it.
+    // Verify the scalar before storing it, because from then on this signer counts as holding the
+    // share.
     let implementation = threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
     implementation.check_signing_share(active.public_package.as_slice(), participant, &scalar)?;
     name.store_restored(&opened.sealer, &opened.config.data, &scalar)?;
@@ -81,7 +83,8 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The backup that a quorum decided to restore, and this signer's number as a participant.
+/// Returns the backup whose restore a quorum has approved, and the participant index that this
+/// signer takes over.
 fn approved_backup<'a>(
     opened: &OpenedSigner,
     active: &'a ActiveKey,
@@ -94,8 +97,8 @@ fn approved_backup<'a>(
         .filter(|joining| joining.signer == me);
     let Some(joining) = joining else {
         return Err(
-            "in this signer's log no quorum has approved that its share is restored from a \
-                    backup. If one has, start the signer for a moment to update its log"
+            "according to this signer's log, no quorum has approved restoring its share from a \
+            backup. If one has, start the signer briefly to update its log"
                 .into(),
         );
     };
@@ -105,9 +108,11 @@ fn approved_backup<'a>(
     Ok((backup.ok_or("the log contains no backup of that share")?, joining.index))
 }
 
-/// Works while the signer runs. Stores nothing but the signer's confirmation.
+/// Runs a recovery drill, which is safe while the signer runs. It writes nothing but the signer's
+/// confirmation.
 pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
-    // Root stays root, because the output goes to a directory that the signer's user may not write to.
+    // Don't drop root privileges, because the signer's user may not be able to write to the output
+    // directory.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
     let me = opened.id();

@@ -1,5 +1,7 @@
-//! `strongroom-signer reseal` and `wrapping-key`: manage the key that encrypts the signer's files. A signer
-//! that starts waits for this key here.
+//! Manages the *sealing* key, which encrypts the signer's files at rest.
+//!
+//! `strongroom-signer reseal` re-encrypts the files under another key, and `wrapping-key` creates a
+//! sealing key in the HSM. At startup, the signer waits in [`unlock`] until the key is available.
 
 use std::{
     io::{Write, stdout},
@@ -27,19 +29,21 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct ResealArguments {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The future `signer.toml`, whose `[sealing]` names the new key
+    /// The new `signer.toml`, whose `[sealing]` names the new key
     #[arg(long)]
     to: PathBuf,
 }
 
-/// After a crash, each file opens with one of the two keys, and the same command continues.
+/// Re-encrypts the signer's files under the new key. After a crash, each file decrypts with one of
+/// the two keys, and rerunning the command resumes.
 pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     let to = Config::read(&arguments.to)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
     check_one_step(&from, &to)
         .map_err(|difference| format!("the two configurations {difference}"))?;
-    // Locks the journal until the end, so that no signer can write files with the old key.
+    // Hold the journal lock throughout, so that no running signer can write files under the old
+    // key.
     let _lock = SigningHistory::open(&from.data.join("journal"))?;
     let hsm = from.hsm.as_ref().or(to.hsm.as_ref());
     let vault = from.vault.as_ref().or(to.vault.as_ref());
@@ -52,7 +56,8 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks that one process can use both configurations.
+/// Checks that one process can use both configurations: the same data directory, and at most one
+/// HSM and one Vault.
 fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
     if from.data != to.data {
         return Err(format!(
@@ -64,7 +69,7 @@ fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
     if let (Some(old), Some(new)) = (&from.hsm, &to.hsm)
         && (old.module != new.module || old.label != new.label)
     {
-        return Err("name two tokens: change to a passphrase first, then to the other token".into());
+        return Err("name two HSMs: change to a passphrase first, then to the other HSM".into());
     }
     if let (Some(old), Some(new)) = (&from.vault, &to.vault)
         && old.address != new.address
@@ -74,6 +79,7 @@ fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
     Ok(())
 }
 
+/// Generates the AES-256 key that `hsm_key` in `[sealing]` names.
 pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure> {
     let config = file.read_as_owner()?;
     let Sealing::Hsm(label) = &config.sealing else {
@@ -87,8 +93,9 @@ pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure
     Ok(())
 }
 
-/// Opens the identity, and the sealer for the signer's other files. Waits while the key is
-/// unavailable, so that nobody must restart the signer after Vault was sealed.
+/// Decrypts the signer's identity, and returns it with the sealer for its other files. Retries
+/// while the key is unavailable, so that the signer recovers without a restart once a sealed Vault
+/// is unsealed.
 pub(crate) fn unlock(config: &Config, stores: &KeyStores) -> Result<(Identity, Sealer), Failure> {
     let source = stores.source(&config.sealing)?;
     let mut reported = String::new();

@@ -1,4 +1,8 @@
 //! `strongroom-signer setup` and `pin`: the two commands that prepare a signer for its first start.
+//!
+//! `setup` creates the signer's identity and an *enrollment file* with its public keys and address,
+//! which a quorum uses to enroll it. `pin` then stores the *pin*: the genesis hash of the event log
+//! to follow, and the server's TLS key.
 
 use std::{
     fs::{self, File, Permissions},
@@ -27,9 +31,9 @@ const DEFAULT_PORT: u16 = 3010;
 
 #[derive(Args)]
 pub(crate) struct SetupArguments {
-    /// A name for humans, such as zurich-1
+    /// A human-readable name, such as zurich-1
     name: String,
-    /// The address at which the server reaches this signer. Default: this host's name
+    /// The address at which the server reaches this signer. Defaults to this host's name
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
     #[command(flatten)]
@@ -38,33 +42,35 @@ pub(crate) struct SetupArguments {
 
 #[derive(Args)]
 pub(crate) struct PinArguments {
-    /// The pin that `strongroom-server genesis apply` printed. Get it from the initial approvers, not through the
-    /// server
+    /// The pin that `strongroom-server genesis apply` printed. Get it from the initial approvers,
+    /// not through the server
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
     pin: Option<LogPin>,
-    /// Accept the server's new key for TLS. Older ones count until the server has
-    /// connected with this one. Works while the signer runs
+    /// Trust a new TLS key for the server. Older keys remain valid until the server connects with
+    /// this one. Works while the signer runs
     #[arg(long, value_name = "KEY")]
     server: Option<TlsPublicKey>,
-    /// Refuse the older keys at once, also on open connections
+    /// Revoke the older keys immediately, even on open connections
     #[arg(long, requires = "server")]
     only: bool,
     #[command(flatten)]
     directory: SignerDirectory,
 }
 
-/// Creates the enrollment file first, so that no identity is made whose enrollment file can't be written.
+/// Runs `setup`. It creates the enrollment file first, so that it never generates an identity whose
+/// enrollment file can't be written.
 pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
     check_name(&arguments.name)?;
     let path = format!("{}.enrollment", arguments.name);
-    // A run that fails as the signer's user can't remove its empty enrollment file.
+    // A run that failed after switching to the signer's user couldn't remove its empty enrollment
+    // file.
     if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
         fs::remove_file(&path)?;
     }
     let enrollment_file =
         File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
     let fingerprint = create_signer(arguments, enrollment_file).inspect_err(|_| {
-        // The first error is the one to report.
+        // Report the original error, not a failed cleanup.
         let _ = fs::remove_file(&path);
     })?;
     writeln!(
@@ -95,8 +101,8 @@ fn create_signer(arguments: &SetupArguments, mut enrollment_file: File) -> Resul
     Ok(enrollment.fingerprint()?)
 }
 
-/// Creates the journal and the copy of the log, without which a signer doesn't start. After a crash
-/// here, empty the directory and begin again.
+/// Creates the empty journal and log copy, without which a signer refuses to start. After a crash
+/// here, empty the data directory and start over.
 pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
     Journal::create(&data.join("journal"))?;
     Ok(LogCopy::create(&data.join("log.jsonl"))?)
@@ -105,7 +111,7 @@ pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
 fn port_of(address: &str) -> Result<u16, String> {
     let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     let port = parts.and_then(|(_, port)| port.parse().ok());
-    port.ok_or_else(|| format!("{address} is not an address: write HOST:PORT"))
+    port.ok_or_else(|| format!("{address} is not an address: use HOST:PORT"))
 }
 
 fn host_name() -> Result<String, String> {
@@ -114,13 +120,14 @@ fn host_name() -> Result<String, String> {
     Ok(name.trim_end().to_owned())
 }
 
-/// Writes a random passphrase, and then the configuration that names it. After a crash between the
-/// two, the next run uses that passphrase.
+/// Writes a random passphrase file, and then a default configuration that refers to it. After a
+/// crash between the two, the next run reuses the passphrase.
 fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     let path = std::path::absolute(path)?;
     let is_default = path == Path::new(DEFAULT_CONFIG);
     let data = if is_default { PathBuf::from(DEFAULT_DATA) } else { path.with_file_name("data") };
-    // A new passphrase wouldn't open the files of a signer whose configuration was lost.
+    // A new passphrase couldn't decrypt the files of an existing signer whose configuration was
+    // lost.
     if data.join(ENROLLMENT_FILE).exists() {
         let reason = format!("{} already has a signer: restore {}", data.display(), path.display());
         return Err(reason.into());
@@ -133,7 +140,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         write_durably(&passphrase_file, passphrase.as_bytes(), IfExists::Keep)?;
     }
     give_to_owner_of(&data, &passphrase_file)?;
-    // TOML has the quotes and escapes of JSON, so a signer needs no library that writes it.
+    // JSON string literals are valid TOML, so the signer needs no TOML serializer.
     let text = format!(
         "# The server connects to this address. Let no other host reach it.\n\
          listen = \"0.0.0.0:{port}\"\n\
@@ -149,7 +156,8 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     Ok(fs::set_permissions(&path, Permissions::from_mode(0o644))?)
 }
 
-/// Gives a file to the owner of the signer's directory. A package creates that directory for the service's user.
+/// Changes the owner of `file` to that of the data directory, which the OS package creates for the
+/// service user.
 fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
     let directory = fs::metadata(data)?;
     if fs::symlink_metadata(file)?.uid() == directory.uid() {
@@ -158,6 +166,7 @@ fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
     lchown(file, Some(directory.uid()), Some(directory.gid()))
 }
 
+/// Runs `pin`, which either pins the log for the first time or trusts a new server key.
 pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
     let data = arguments.directory.enter_as_owner()?;
     if !data.join(ENROLLMENT_FILE).exists() {
@@ -171,7 +180,8 @@ pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
     }
 }
 
-/// A log is pinned only once. So an old pin can't bring back a key that was shut out.
+/// Stores the initial pin. This is allowed only once, so that an old pin can't reinstate a revoked
+/// server key.
 fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
     let genesis_file = data.join(GENESIS_FILE);
     if genesis_file.try_exists()? {
@@ -183,13 +193,14 @@ fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
         return Err(reason.into());
     }
     PinnedServers::new(data).replace(pin.server)?;
-    // Written last, because systemd starts the signer when this file appears. After a crash before
-    // that, the command can be repeated.
+    // Write this last, because systemd starts the signer when the file appears. After a crash
+    // before this point, the command can be rerun.
     write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
     writeln!(stdout(), "pinned {pin}")?;
     Ok(())
 }
 
+/// Trusts a new server TLS key. With `is_only`, also revokes all others.
 fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), Failure> {
     pinned_genesis(data)?;
     let servers = PinnedServers::new(data);

@@ -1,5 +1,8 @@
-//! Lets officers type their shards. Words are shown and typed on the terminal's second screen,
-//! which is wiped, so that they don't stay in the scrollback.
+//! Terminal input of secrets, such as the backup shards that security officers type for a restore
+//! or a recovery drill.
+//!
+//! Mnemonics are shown and typed on the terminal's alternate screen, which is then cleared, so that
+//! they don't stay in the scrollback.
 
 use std::io::{BufRead, IsTerminal, Write, stdin, stdout};
 
@@ -13,20 +16,22 @@ use zeroize::Zeroizing;
 
 use crate::Failure;
 
-/// The terminal's second screen. Dropping it wipes it and returns to the first.
+/// A guard for the terminal's alternate screen. Dropping it clears that screen and returns to the
+/// main one.
 pub(super) struct SecondScreen {
     is_terminal: bool,
 }
 
 impl SecondScreen {
-    /// Refuses if only the input is a terminal, because that would show typed words on its first screen.
+    /// Switches to the alternate screen. Fails if stdin is a terminal but stdout isn't, because
+    /// typed words would then be echoed on the main screen.
     pub(super) fn open() -> Result<Self, Failure> {
         let is_terminal = stdout().is_terminal();
         if !is_terminal && stdin().is_terminal() {
             return Err("typed words would stay in the terminal: don't redirect the output".into());
         }
         if is_terminal {
-            // Switches to the second screen, clears it, and moves the cursor to its start.
+            // Switch to the alternate screen, clear it, and home the cursor.
             write!(stdout(), "\x1b[?1049h\x1b[2J\x1b[H")?;
         }
         Ok(Self { is_terminal })
@@ -36,7 +41,7 @@ impl SecondScreen {
 impl Drop for SecondScreen {
     fn drop(&mut self) {
         if self.is_terminal {
-            // Clears the second screen and what scrolled out of it, and returns to the first. Errors are ignored,
+            // Clear the alternate screen and the scrollback, and switch back. Ignore errors,
             // because the terminal may be gone.
             let _ = write!(stdout(), "\x1b[2J\x1b[3J\x1b[?1049l");
             let _ = stdout().flush();
@@ -44,15 +49,15 @@ impl Drop for SecondScreen {
     }
 }
 
-/// A line of standard input, or `None` at its end.
+/// Reads a line from standard input, or returns `None` at its end.
 pub(super) fn line() -> Result<Option<Zeroizing<String>>, Failure> {
-    // Long enough not to grow, because growing would leave a copy in memory.
+    // Allocate up front, because reallocating would leave a copy in memory.
     let mut line = Zeroizing::new(String::with_capacity(1024));
     Ok(if stdin().lock().read_line(&mut line)? == 0 { None } else { Some(line) })
 }
 
-/// Reads shards until there are enough, and checks each one. A wrong shard can be typed again at a
-/// terminal, but ends the command if the input is a pipe.
+/// Reads and verifies shards until the backup's threshold is reached. An invalid shard can be
+/// retyped at a terminal, but is fatal if the input is a pipe.
 pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, Failure> {
     let needed = usize::from(backup.threshold);
     let mut shards = BackupShards::new();
@@ -87,6 +92,7 @@ pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
     Ok(shards)
 }
 
+/// Parses `<number> <mnemonic>`, and verifies the shard against the backup's commitment.
 fn shard(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), Failure> {
     let (number, mnemonic) = line.trim().split_once(char::is_whitespace).unwrap_or_default();
     let number = number.parse::<u16>().ok();
@@ -100,7 +106,7 @@ fn shard(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, Secr
     Ok((number, mnemonic))
 }
 
-/// The officers of these shards.
+/// Returns the officers to whom these shards were issued.
 pub(super) fn officers(backup: &BackedUp, shards: &BackupShards) -> Vec<UserId> {
     let numbered = (1_u16..).zip(&backup.officers);
     numbered.filter(|(number, _)| shards.contains_key(number)).map(|(_, id)| *id).collect()

@@ -1,24 +1,29 @@
-//! The four rounds of a ceremony that generates a key or changes its shares.
+//! The four-round DKLs23 ceremony that generates a threshold ECDSA key (DKG) or *changes* its
+//! shares (a refresh or reshare). The signer drives it through the [`Round`] trait, and the server
+//! relays the messages.
 //!
-//! Each participant chooses a random polynomial, and gives each other participant a point of it, a *fragment*.
-//! The sum of the fragments that a participant gets is its share. In a change of shares all polynomials are
-//! 0 at 0, and the sum is added to the old share, so the key stays the same. A participant opens its
-//! commitments only after all others have committed, so nobody can fit its own values to theirs.
+//! Each participant picks a random polynomial, and sends every other participant one evaluation of
+//! it, a *fragment*. A participant's share is the sum of its fragments. In a change, every
+//! polynomial has a zero constant term and the sum is added to the old share, so the key stays the
+//! same. A participant opens its commitments only after all others have committed, so none can
+//! adapt its values to theirs.
 //!
-//! In a change, one participant can start without a whole share, because it joins or was restored from
-//! a backup. The others send it what it lacks in round 1, which is the *repair* (`change.rs`). From
-//! then on it is a participant like them.
+//! In a change, one participant may start without a complete share, because it is joining or was
+//! restored from a backup. The others send it what it lacks in round 1 (the *repair*, see
+//! `change.rs`), after which it takes part like any other.
 //!
-//! `chain` always means the chain code of BIP 32, to which each participant of a new key contributes a part.
+//! In this file, `chain` always means the BIP 32 chain code, to which every participant of a new
+//! key contributes.
 //!
-//! Each pair of participants also prepares how it will sign: a common *seed*, for random numbers that
-//! cancel out, and the *multiplications* of two secrets that reveal neither.
+//! Each pair of participants also sets up for signing: a shared *seed*, from which they derive
+//! shares of zero, and the oblivious-transfer state for the *multiplications* of two secrets that
+//! reveal neither.
 //!
 //! | round | broadcast | private messages |
 //! |---|---|---|
-//! | 1 | a part of the session's id | a fragment, and data for a joining participant |
-//! | 2 | commitments to a proof and to a part of the chain code | a commitment to a seed |
-//! | 3 | the proof and that part | the seed, and data for the multiplications of each pair |
+//! | 1 | a contribution to the session ID | a fragment, and data for a joining participant |
+//! | 2 | commitments to a proof and to a chain code contribution | a commitment to a seed |
+//! | 3 | the proof and the chain code contribution | the seed, and the multiplication setup |
 //! | 4 | nothing: each participant computes its new share | |
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -55,47 +60,48 @@ use crate::threshold::{
 
 const DOMAIN: &[u8] = b"strongroom/dkls23-ceremony/v1\0";
 
+/// One participant's state in a running ceremony.
 pub(super) struct DklsCeremony {
     plan: CeremonyPlan,
     starting_share: StartingShare,
-    /// This participant's last broadcast, which the server must return unchanged.
+    /// This participant's last broadcast, which the server must echo back unchanged.
     sent: Vec<u8>,
     stage: Stage,
 }
 
-/// What a participant keeps while it waits for the messages of a round.
+/// The state that a participant keeps while it waits for a round's messages.
 enum Stage {
-    /// In round 1: the fragment of its polynomial that is for itself.
+    /// Waiting for round 1. Holds this participant's fragment of its own polynomial.
     Offered(Zeroizing<Scalar>),
-    /// In round 2.
+    /// Waiting for the commitments of round 2.
     Committed(Box<Committed>),
-    /// In round 3.
+    /// Waiting for the openings of round 3.
     Opened(Box<Opened>),
 }
 
 struct Committed {
     session: Vec<u8>,
-    /// The sum of all fragments for this participant: its share, or what is added to its old one.
+    /// The sum of this participant's fragments: its share, or the offset to its old share.
     fragment_sum: Scalar,
-    /// The proof that this participant knows that sum, and the commitment to the proof.
+    /// The proof of knowledge of that sum, and the commitment to the proof.
     proof: ProofCommitment<Secp256k1>,
-    /// This participant's part of the seed of each pair.
+    /// This participant's contribution to each pairwise seed.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase2to3>,
-    /// This participant's part of the chain code. `None` in a change of shares.
+    /// This participant's contribution to the chain code. `None` in a change of shares.
     chain: Option<UniqueKeepDerivationPhase2to3>,
 }
 
 struct Opened {
     session: Vec<u8>,
-    /// The sum of all fragments for this participant: its share, or what is added to its old one.
+    /// The sum of this participant's fragments: its share, or the offset to its old share.
     fragment_sum: Scalar,
     /// The broadcasts of round 2, which those of round 3 must open.
     commitments: ByParticipant<Commitments>,
     /// The private messages of round 2, which those of round 3 must open.
     seed_commitments: Vec<SeedCommitment>,
-    /// This participant's part of the seed of each pair.
+    /// This participant's contribution to each pairwise seed.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase3to4>,
-    /// This participant's secrets for the multiplications of each pair.
+    /// This participant's secrets for each pairwise multiplication setup.
     multiplications: BTreeMap<PartyIndex, KeepInitMulPhase3to4<Secp256k1>>,
 }
 
@@ -126,7 +132,7 @@ impl Drop for Opened {
 }
 
 impl DklsCeremony {
-    /// Starts a ceremony with round 1.
+    /// Starts a ceremony, and returns its state with the messages of round 1.
     pub(super) fn start(
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
@@ -177,7 +183,7 @@ impl DklsCeremony {
         RoundOutcome::Continue(Box::new(self), RoundOutput { broadcast, private_messages })
     }
 
-    /// The session's id. All participants contribute to it, so nobody can choose it.
+    /// Derives the session ID. Every participant contributes randomness, so none can choose it.
     fn session(&self, received: &RoundInput<'_>) -> Result<Vec<u8>, RoundError> {
         let mut hash = Sha256::new_with_prefix(DOMAIN);
         hash.update(self.plan.id);
@@ -191,7 +197,7 @@ impl DklsCeremony {
         Ok(hash.finalize().to_vec())
     }
 
-    /// Finishes round 1 and commits.
+    /// Consumes the messages of round 1, and produces the commitments of round 2.
     fn commit(
         mut self,
         own_fragment: &Scalar,
@@ -206,12 +212,14 @@ impl DklsCeremony {
             let data = std::mem::replace(&mut decoded.joiner_data, JoinerData::Nothing);
             joiner_data.insert(*sender, data);
         }
-        // A participant that sends last can cancel the others' fragments, so that a share stays the same.
+        // The participant that sends last could cancel out the others' fragments, leaving a share
+        // unchanged.
         if fragments.iter().copied().sum::<Scalar>() == Scalar::ZERO {
             return Err(RoundError::Failed("the fragments cancel each other out".to_owned()));
         }
-        // A joining or restored participant gets its share now, and becomes a `Participant`, so later rounds
-        // refuse the other two. `New` is only a placeholder during this statement.
+        // A joining or restored participant completes its share now and becomes a `Participant`, so
+        // later rounds reject those two variants. `New` is only a placeholder within this
+        // statement.
         self.starting_share = std::mem::replace(&mut self.starting_share, StartingShare::New)
             .completed(self.me(), joiner_data)?;
         // Only a new key needs a chain code. A change of shares keeps the old one.
@@ -250,7 +258,8 @@ impl DklsCeremony {
         Ok(self.next_round(encode(&commitments)?, stage, private_messages))
     }
 
-    /// Finishes round 2 and opens the commitments, because all participants have committed.
+    /// Consumes the commitments of round 2 and, now that all participants have committed, produces
+    /// the openings of round 3.
     fn open(
         self,
         mut kept: Committed,
@@ -264,8 +273,8 @@ impl DklsCeremony {
             self.check_parties(*sender, &commitment.parties)?;
             seed_commitments.push(commitment);
         }
-        // This participant keeps `seeds` and `multiplications`. It sends `seed_openings` and `set_ups` as
-        // private messages, and broadcasts `chain`.
+        // `seeds` and `multiplications` stay local, `seed_openings` and `set_ups` go out as private
+        // messages, and `chain` is broadcast.
         let (seeds, seed_openings, multiplications, set_ups, chain) =
             match (&self.starting_share, &kept.chain) {
                 (StartingShare::New, Some(chain)) => {
@@ -290,7 +299,7 @@ impl DklsCeremony {
                     | StartingShare::Joining { .. },
                     _,
                 ) => {
-                    let reason = "generating and changing a key are mixed up".to_owned();
+                    let reason = "the ceremony's state mixes a DKG with a share change".to_owned();
                     return Err(RoundError::Corrupt(reason));
                 }
             };
@@ -307,7 +316,7 @@ impl DklsCeremony {
         Ok(self.next_round(broadcasts, Stage::Opened(Box::new(opened)), private_messages))
     }
 
-    /// Finishes round 3 and computes the new share.
+    /// Consumes the openings of round 3, and computes the new share.
     fn finish_ceremony(
         self,
         kept: &Opened,
@@ -321,7 +330,8 @@ impl DklsCeremony {
             self.check_parties(*sender, &decoded.multiplication.parties)?;
             messages.push(decoded);
         }
-        // Copied only when all messages are valid, because nothing wipes the copies if this returns early.
+        // Copy only once all messages are valid, because an early return would leave the copies
+        // unzeroized.
         let mut received_seeds: Vec<_> =
             messages.iter().map(|message| message.seed.clone()).collect();
         let mut set_ups: Vec<_> =
@@ -340,7 +350,7 @@ impl DklsCeremony {
                         &set_ups,
                         &opened.chain_commitments,
                         &opened.chain,
-                        // The library stores an address with the share. Nothing reads it.
+                        // The library stores an address with the share, which we never read.
                         |_| String::new(),
                     )
                     .map_err(|abort| self.explain(&abort))
@@ -373,7 +383,7 @@ impl DklsCeremony {
                 Err(RoundError::Corrupt("a joining participant has no share".to_owned()))
             }
         };
-        // Also after an error, because the seeds are secret until the share is made.
+        // Zeroize before propagating any error, because the seeds are secret.
         for seed in &mut received_seeds {
             seed.seed.zeroize();
             seed.salt.zeroize();
@@ -385,7 +395,7 @@ impl DklsCeremony {
         Ok(RoundOutcome::NewShare(Arc::new(DklsShare::new(party, package)?)))
     }
 
-    /// Checks that the sender and receiver inside of a message match its delivery.
+    /// Checks that the sender and receiver named inside a message match how it was delivered.
     fn check_parties(&self, sender: u16, parties: &PartiesMessage) -> Result<(), RoundError> {
         if parties.sender == index(sender)? && parties.receiver == index(self.me())? {
             Ok(())
@@ -406,7 +416,8 @@ impl Round for DklsCeremony {
         if received.broadcasts.get(&self.me()) != Some(&self.sent) {
             return Err(RoundError::OwnMessageAltered);
         }
-        // Each round sets the next stage, so the empty one is never used.
+        // Every round either sets the next stage or ends the ceremony, so this placeholder is never
+        // used.
         let stage = std::mem::replace(&mut self.stage, Stage::Offered(Zeroizing::default()));
         match stage {
             Stage::Offered(own_fragment) => self.commit(&own_fragment, received),
@@ -416,7 +427,8 @@ impl Round for DklsCeremony {
     }
 }
 
-/// The message of round 3 for each receiver.
+/// Pairs each receiver's seed opening with its multiplication setup, and encodes them as its round
+/// 3 message.
 fn round3_messages(
     seeds: Vec<TransmitInitZeroSharePhase3to4>,
     set_ups: Vec<TransmitInitMulPhase3to4<Secp256k1>>,

@@ -1,8 +1,12 @@
-//! What a participant has when a ceremony starts, and what it sends to a participant that joins.
+//! A participant's starting state in a DKLs23 ceremony, and share repair for a joining participant.
 //!
-//! There are two ways to join. Usually *helpers*, at least as many participants as the threshold, each send
-//! a *term*, and the sum of the terms is the joining participant's share. A participant whose secret
-//! scalar was restored from a backup needs no helpers, only the public data that all participants have.
+//! `ceremony.rs` uses this in round 1. An *epoch* is one generation of a key's shares; each refresh
+//! or reshare starts a new one. A participant without a share joins in one of two ways:
+//!
+//! - Usually, at least `threshold` existing participants (the *helpers*) each send it a *term*, and
+//!   the terms add up to its share.
+//! - If its secret scalar was restored from a backup, it needs no helpers, only the non-secret
+//!   [`Common`] data that all participants hold.
 
 use std::collections::BTreeSet;
 
@@ -23,25 +27,25 @@ use super::{
 };
 use crate::threshold::{ByParticipant, CeremonyInput, CeremonyPlan, RoundError};
 
-/// What a participant has when a ceremony starts.
+/// The key material that a participant brings to a ceremony.
 pub(super) enum StartingShare {
-    /// Nothing, because the ceremony generates a new key.
+    /// None: the ceremony is a DKG for a new key.
     New,
-    /// Its share of the previous epoch.
+    /// A complete share of the previous epoch.
     Participant { party: Box<Party>, public: DklsPublic },
-    /// A secret scalar from a backup. The other participants send the rest in round 1.
+    /// A secret scalar restored from a backup. The other participants send [`Common`] in round 1.
     Restored { party: Box<Party>, public: DklsPublic },
-    /// No share. The helpers send its terms in round 1.
+    /// No share yet. The helpers send their terms in round 1.
     Joining { party: Box<Party>, public: DklsPublic, helpers: BTreeSet<u16> },
 }
 
 impl StartingShare {
-    /// Checks the plan against this participant's input.
+    /// Builds the starting state, verifying that `input` fits this participant's role in `plan`.
     pub(super) fn from_input(
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
     ) -> Result<Self, RoundError> {
-        // The library needs participants that are numbered without gaps.
+        // The library requires consecutive participant numbers.
         plan.check_without_gaps()?;
         check_repair(plan)?;
         let helpers = &plan.helpers;
@@ -74,16 +78,18 @@ impl StartingShare {
                 Err(RoundError::Invalid("the joining participant has a share"))
             }
             CeremonyInput::Restored { .. } => {
-                Err(RoundError::Invalid("no participant's scalar should be restored"))
+                Err(RoundError::Invalid("the plan doesn't restore this participant's scalar"))
             }
             CeremonyInput::Joining { .. } => {
-                Err(RoundError::Invalid("a participant that stays needs its share"))
+                Err(RoundError::Invalid("the plan doesn't have helpers repair this participant's share"))
             }
         }
     }
 
-    /// What this participant sends to `receiver`. Only the joining participant gets something: terms of its share from
-    /// the helpers, or, if its scalar was restored from a backup, the data that all participants have.
+    /// Returns the repair data to send to `receiver` in round 1.
+    ///
+    /// Only the joining participant receives any: a term from each helper or, if its scalar was
+    /// restored from a backup, the [`Common`] data.
     pub(super) fn data_for(
         &self,
         plan: &CeremonyPlan,
@@ -102,12 +108,13 @@ impl StartingShare {
             return Ok(JoinerData::Nothing);
         }
         let helpers: Result<Vec<PartyIndex>, _> = plan.helpers.iter().copied().map(index).collect();
-        // The terms only add up if all helpers use the same id.
+        // The terms only add up to the share if all helpers use the same ceremony ID.
         let term = party.repair_term(&helpers?, index(receiver)?, &plan.id);
         term.map(JoinerData::Term).map_err(explain_repair)
     }
 
-    /// Completes the joining participant's share with what the others sent.
+    /// Completes the joining participant's share from the repair data received in round 1. For any
+    /// other participant, only verifies that no repair data was sent.
     pub(super) fn completed(
         self,
         me: u16,
@@ -116,7 +123,7 @@ impl StartingShare {
         let (public, helpers) = match self {
             Self::Joining { public, helpers, .. } => (public, helpers),
             Self::Restored { party, public } => return add_common(*party, public, joiner_data),
-            // Only a joining participant expects anything.
+            // Only a joining participant expects repair data.
             Self::New | Self::Participant { .. } => {
                 let unexpected =
                     joiner_data.iter().find(|(_, data)| !matches!(data, JoinerData::Nothing));
@@ -134,7 +141,7 @@ impl StartingShare {
                 JoinerData::Common(_) => return Err(other_plan(sender)),
             }
         }
-        // The sum is only right with one term from each helper, made for this participant.
+        // The sum is only correct with exactly one term per helper, addressed to this participant.
         for (sender, term) in &terms {
             if term.helper != index(*sender)? || term.target != index(me)? {
                 return Err(other_plan(*sender));
@@ -153,6 +160,8 @@ impl StartingShare {
     }
 }
 
+/// Verifies that the joining participant is in the plan and has either no helpers (a restore) or at
+/// least `threshold` other participants as helpers.
 fn check_repair(plan: &CeremonyPlan) -> Result<(), RoundError> {
     let Some(joiner) = plan.joining else { return Ok(()) };
     let CeremonyPlan { participants, helpers, .. } = plan;
@@ -167,15 +176,19 @@ fn check_repair(plan: &CeremonyPlan) -> Result<(), RoundError> {
     Ok(())
 }
 
-/// Names no culprit. A message of round 1 can be from before a rollback of the log, when the same
-/// epoch had another joining participant or other helpers.
+/// Returns the error for repair data that doesn't fit this participant's plan.
+///
+/// It blames no culprit, because a round 1 message may predate a log rollback, when the same epoch
+/// had a different joining participant or different helpers.
 fn other_plan(sender: u16) -> RoundError {
     RoundError::Failed(format!(
-        "participant {sender} has another plan of who joins and who helps: retry the change"
+        "participant {sender} has another plan for the joining participant and its helpers: \
+        retry the reshare"
     ))
 }
 
-/// Adds or removes participants at the end, because the protocol numbers them without gaps.
+/// Resizes the public data to the plan's participant count. Participants are added or removed at
+/// the end, because their numbers must stay consecutive.
 fn resized(public: &DklsPublic, plan: &CeremonyPlan) -> Result<DklsPublic, RoundError> {
     if public.threshold() != plan.threshold {
         return Err(RoundError::Invalid("the threshold of a key can't change"));
@@ -183,8 +196,10 @@ fn resized(public: &DklsPublic, plan: &CeremonyPlan) -> Result<DklsPublic, Round
     public.resized(plan.count())
 }
 
-/// Adds the data that all participants have. If they send different data, the change fails, because
-/// nobody can tell who is wrong.
+/// Completes a restored share with the [`Common`] data sent by the other participants.
+///
+/// If they disagree, the ceremony fails without a culprit, because there is no way to tell which of
+/// them is wrong.
 fn add_common(
     mut party: Party,
     public: DklsPublic,
@@ -194,20 +209,20 @@ fn add_common(
     for (sender, data) in joiner_data {
         let JoinerData::Common(common) = data else { return Err(other_plan(sender)) };
         if agreed.as_ref().is_some_and(|agreed| *agreed != common) {
-            let reason = "the participants sent different data of the same epoch".to_owned();
+            let reason = "the participants sent conflicting data for the same epoch".to_owned();
             return Err(RoundError::Failed(reason));
         }
         agreed = Some(common);
     }
     let Some(Common { session_id, chain_code }) = agreed else {
-        return Err(RoundError::Invalid("nobody sent the data that the joining participant lacks"));
+        return Err(RoundError::Invalid("no participant sent the data for the restored share"));
     };
     party.session_id = session_id;
     party.derivation_data.chain_code = chain_code;
     Ok(StartingShare::Participant { party: Box::new(party), public })
 }
 
-/// A party that has only the restored scalar. The change of shares creates the rest.
+/// Builds a party that holds only the restored scalar. The ceremony regenerates the rest.
 fn party_with_scalar(
     public: &DklsPublic,
     plan: &CeremonyPlan,
@@ -220,6 +235,7 @@ fn party_with_scalar(
     Ok(party)
 }
 
+/// Builds a placeholder party that has the public key but no secret state.
 fn party_without_share(public: &DklsPublic, plan: &CeremonyPlan) -> Result<Party, RoundError> {
     let pk = *public.package().verifying_key();
     Ok(Party {
@@ -239,7 +255,7 @@ fn party_without_share(public: &DklsPublic, plan: &CeremonyPlan) -> Result<Party
             pk,
             chain_code: [0; 32],
         },
-        // Nothing reads it.
+        // Unused.
         address: String::new(),
     })
 }

@@ -1,10 +1,12 @@
-//! Threshold ECDSA on secp256k1 (Doerner, Kondi, Lee, shelat 2023). Nothing is signed in advance,
-//! and no nonce outlives its session. Child keys are those of
-//! [`strongroom_chains::frost::GroupKey`], not of the library.
+//! Threshold ECDSA on secp256k1 using DKLs23 (Doerner, Kondi, Lee, shelat 2023).
 //!
-//! `dkls23-core` computes, and this module decides who may send what and when
-//! (docs/decisions/0029-threshold-ecdsa.md). The library uses `k256` 0.14 and the rest of the code
-//! 0.13, so only bytes are passed between them.
+//! The request handlers drive it through [`ThresholdProtocol`]. There is no presigning, and no
+//! nonce outlives its session. Child keys are derived by [`strongroom_chains::frost::GroupKey`],
+//! not by the library.
+//!
+//! `dkls23-core` implements the cryptography; this module enforces which participant may send which
+//! message in each round (`docs/decisions/0029-threshold-ecdsa.md`). The library uses `k256` 0.14
+//! while the rest of the workspace uses 0.13, so only bytes cross that boundary.
 
 mod abort;
 mod ceremony;
@@ -30,7 +32,7 @@ use crate::threshold::{
 #[cfg(test)]
 mod tests;
 
-/// `dkls23-secp256k1/1`.
+/// The threshold ECDSA protocol `dkls23-secp256k1/1`.
 pub struct Dkls23;
 
 impl ThresholdProtocol for Dkls23 {

@@ -1,6 +1,8 @@
-//! Puts the openings of round 3 beside the commitments of round 2, so that the library can compare
-//! them. Each participant commits to its values before it sees those of others, so that it can't choose
-//! its own to fit.
+//! The commit-and-reveal step of a DKLs23 ceremony.
+//!
+//! Each participant commits to its values in round 2 and opens them in round 3, so it can't choose
+//! them after seeing the others'. `ceremony.rs` uses this module to decode both broadcasts and pair
+//! them up; the library then verifies each opening against its commitment.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +18,16 @@ use super::{
 };
 use crate::threshold::{ByParticipant, RoundError, RoundInput};
 
-/// The openings and commitments of all participants, as the library expects them.
+/// All participants' openings and commitments, in the form that the library expects.
 pub(super) struct AllOpenings {
     pub(super) proofs: Vec<ProofCommitment<Secp256k1>>,
-    /// For the parts of the chain code. Empty unless the ceremony generates a key.
+    /// Commitments to the chain code contributions. Empty unless the ceremony generates a key.
     pub(super) chain_commitments: BTreeMap<PartyIndex, BroadcastDerivationPhase2to4>,
+    /// The openings of `chain_commitments`.
     pub(super) chain: BTreeMap<PartyIndex, BroadcastDerivationPhase3to4>,
 }
 
-/// Decodes the broadcasts of round 2. Only those for a new key commit to a part of the chain code.
+/// Decodes the round 2 broadcasts, which commit to a chain code contribution only for a new key.
 pub(super) fn commitments(
     received: &RoundInput<'_>,
     is_new_key: bool,
@@ -35,8 +38,9 @@ pub(super) fn commitments(
         if committed.chain.is_some() != is_new_key {
             return Err(RoundError::Malformed(*sender));
         }
-        // The library's proofs don't name their author, so a participant could copy one for a share that
-        // it doesn't know. Nobody can tell which of the two is the copy.
+        // The library's proofs aren't bound to their author, so a participant could copy the proof
+        // for a share that it doesn't know. There is no telling which of the two is the copy, so
+        // neither is blamed.
         if commitments.values().any(|other| other.proof == committed.proof) {
             return Err(RoundError::Failed(
                 "two participants committed to the same proof".to_owned(),
@@ -47,7 +51,9 @@ pub(super) fn commitments(
     Ok(commitments)
 }
 
-/// Fails if a participant opens a part of the chain code without a commitment, or the other way round.
+/// Decodes the round 3 broadcasts and pairs them with their commitments.
+///
+/// Fails if a participant opens a chain code contribution that it didn't commit to, or vice versa.
 pub(super) fn openings(
     commitments: &ByParticipant<Commitments>,
     received: &RoundInput<'_>,

@@ -1,4 +1,7 @@
-//! The public data of an MPC key, which is the same for all participants.
+//! The public key package of a DKLs23 (threshold ECDSA) key.
+//!
+//! The package is identical for all participants and is recorded in the log. Ceremonies and signing
+//! sessions use it to verify shares. Participants are numbered consecutively from 1.
 
 use dkls23_secp256k1::{
     PublicKeyPackage,
@@ -10,18 +13,18 @@ use k256_of_dkls23::{AffinePoint, ProjectivePoint, Scalar, elliptic_curve::ff::F
 use super::wire::{decode, encode};
 use crate::threshold::{MAX_PARTICIPANTS, RoundError};
 
-/// The public key, the threshold, and each participant's public share.
+/// A threshold ECDSA key's public key, its threshold, and each participant's verifying share.
 pub struct DklsPublic(PublicKeyPackage);
 
-/// Converts a participant's number for the library.
+/// Converts a participant number to the library's index type.
 pub(super) fn index(participant: u16) -> Result<PartyIndex, RoundError> {
     let index = u8::try_from(participant).ok().and_then(|number| PartyIndex::new(number).ok());
     index.ok_or_else(|| {
-        RoundError::Corrupt(format!("{participant} can't be a participant's number"))
+        RoundError::Corrupt(format!("{participant} is not a valid participant number"))
     })
 }
 
-/// Converts threshold and number of participants for the library.
+/// Converts a threshold and a participant count to the library's parameters.
 pub(super) fn parameters(threshold: u16, participants: u16) -> Result<Parameters, RoundError> {
     let numbers = u8::try_from(threshold).ok().zip(u8::try_from(participants).ok());
     let parameters =
@@ -38,11 +41,15 @@ impl DklsPublic {
         Self(package)
     }
 
-    /// Reads a public key package. Checks that participants are numbered from 1, and that each public
-    /// share is a valid point.
+    /// Decodes and validates a public key package.
+    ///
+    /// # Errors
+    ///
+    /// [`RoundError::Corrupt`] unless the encoding is canonical, the participants are numbered from
+    /// 1 to at most [`MAX_PARTICIPANTS`], and every point is valid and not the identity.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, RoundError> {
         let malformed = || RoundError::Corrupt("the public key package is malformed".to_owned());
-        // Nobody sent it, so the error that names a sender is replaced.
+        // The package isn't a participant's message, so replace the error that blames a sender.
         let package: PublicKeyPackage = decode(bytes, 0).map_err(|_| malformed())?;
         let public = Self(package);
         let is_valid = public.participants() <= MAX_PARTICIPANTS
@@ -50,7 +57,8 @@ impl DklsPublic {
             && public
                 .points()
                 .is_ok_and(|points| points.iter().all(|(_, point)| !is_identity(point)));
-        // The library doesn't compare the number of shares with the parameters.
+        // The library doesn't check the number of shares against the parameters, so rebuild the
+        // package and compare the encodings.
         let exact = PublicKeyPackage::new(
             *public.0.verifying_key(),
             public.points()?.into_iter().collect(),
@@ -59,19 +67,22 @@ impl DklsPublic {
         if is_valid && encode(&exact)? == bytes { Ok(public) } else { Err(malformed()) }
     }
 
+    /// Returns the canonical encoding, as accepted by [`Self::from_bytes`].
     pub fn to_bytes(&self) -> Result<Vec<u8>, RoundError> {
         encode(&self.0)
     }
 
-    /// A compressed point (SEC 1, section 2.3.3).
+    /// Returns the public key as a compressed point (SEC 1, section 2.3.3).
     pub fn key(&self) -> [u8; 33] {
         compressed(self.0.verifying_key())
     }
 
+    /// Returns how many participants are needed to sign.
     pub fn threshold(&self) -> u16 {
         self.0.threshold().into()
     }
 
+    /// Returns how many participants hold a share.
     pub fn participants(&self) -> u16 {
         self.0.share_count().into()
     }
@@ -80,7 +91,7 @@ impl DklsPublic {
         &self.0
     }
 
-    /// Each participant's public share.
+    /// Returns each participant's verifying share, in participant order.
     fn points(&self) -> Result<Vec<(PartyIndex, AffinePoint)>, RoundError> {
         let missing =
             || RoundError::Corrupt("the public key package lacks a participant's share".to_owned());
@@ -92,8 +103,8 @@ impl DklsPublic {
             .collect()
     }
 
-    /// The same key for another number of participants. Removes the last ones, or computes the public
-    /// shares of further ones by interpolation.
+    /// Returns the package of the same key for a different participant count, by dropping the last
+    /// verifying shares or interpolating additional ones.
     pub(super) fn resized(&self, participants: u16) -> Result<Self, RoundError> {
         let first: Vec<_> = self.points()?.into_iter().take(self.0.threshold().into()).collect();
         let mut shares: std::collections::BTreeMap<_, _> =
@@ -117,7 +128,7 @@ fn is_identity(point: &AffinePoint) -> bool {
     *point == AffinePoint::IDENTITY
 }
 
-/// Interpolates the public polynomial at `target` (Lagrange).
+/// Evaluates the public polynomial through `points` at `target` by Lagrange interpolation.
 fn evaluate(
     points: &[(PartyIndex, AffinePoint)],
     target: PartyIndex,

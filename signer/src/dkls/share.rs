@@ -1,8 +1,10 @@
-//! A participant's share of an ECDSA key: a secret scalar, and what it has prepared with each other participant
-//! for signing. A backup contains only the scalar. The next change of shares makes the rest again.
+//! A participant's share of a DKLs23 (threshold ECDSA) key.
 //!
-//! A client's address has a child key. Its private key is the shared one plus an offset that
-//! follows from the public key. So each participant signs for it with its own share plus the offset.
+//! A share is a secret scalar plus the pairwise signing setup with each other participant. A backup
+//! contains only the scalar; the next refresh or reshare regenerates the setup.
+//!
+//! Each client address uses a child key, whose private key is the shared key plus an offset derived
+//! from the public key. A participant signs for a child by adding that offset to its share.
 
 use dkls23_secp256k1::{Party, PublicKeyPackage};
 use k256_of_dkls23::{ProjectivePoint, Scalar, elliptic_curve::PrimeField};
@@ -17,15 +19,16 @@ use super::{
 };
 use crate::threshold::{KeyShare, Round, RoundError, RoundOutput, SigningSession};
 
-/// A share with the key's public data. Its memory is wiped when it is dropped.
+/// A share together with the key's public data. Zeroized on drop.
 pub(super) struct DklsShare {
     party: Party,
     public: DklsPublic,
+    /// The encoding of `public`.
     public_key_package: Vec<u8>,
 }
 
 impl DklsShare {
-    /// Checks that the share belongs to the key.
+    /// Builds a share, verifying that it is complete and belongs to the key in `package`.
     pub(super) fn new(party: Party, package: PublicKeyPackage) -> Result<Self, RoundError> {
         let public = DklsPublic::new(package);
         let public_key_package = public.to_bytes()?;
@@ -49,21 +52,21 @@ impl DklsShare {
         &self.party
     }
 
-    /// The party that signs for the child key at `path`, or for the key itself if there is no path.
+    /// Returns the party that signs for the child key at `path`, or for the root key if `None`.
     pub(super) fn party_at(&self, path: Option<KeyPath>) -> Result<Party, RoundError> {
         let mut party = self.party.clone();
         let Some(path) = path else { return Ok(party) };
         let child = GroupKey::from_bytes(&self.public.key()).and_then(|key| key.child(path));
         let child = child.map_err(|error| RoundError::Corrupt(error.to_string()))?;
         let offset: Option<Scalar> = Scalar::from_repr(child.offset().into()).into();
-        let offset = offset.ok_or_else(|| RoundError::Failed("no such child".to_owned()))?;
+        let offset = offset.ok_or_else(|| RoundError::Failed("invalid child key offset".to_owned()))?;
         party.poly_point += offset;
         party.derivation_data.poly_point = party.poly_point;
         let point = ProjectivePoint::from(party.pk) + ProjectivePoint::GENERATOR * offset;
         party.pk = point.to_affine();
         party.derivation_data.pk = party.pk;
-        // The path has two steps. The depth also marks a child key, so that the library refuses to
-        // repair it.
+        // The path has two levels. A nonzero depth also marks the party as a child, which makes the
+        // library refuse to repair it.
         party.derivation_data.depth = 2;
         party.derivation_data.child_number = path.index;
         if compressed(&party.pk) == child.to_bytes() {
@@ -73,7 +76,8 @@ impl DklsShare {
         }
     }
 
-    /// Whether the share is complete and belongs to this participant and key.
+    /// Returns whether the share has its setup with every other participant and matches the public
+    /// key package.
     fn is_consistent(&self) -> bool {
         let party = &self.party;
         let package = self.public.package();
@@ -106,8 +110,9 @@ impl DklsShare {
         is_consistent
     }
 
+    /// Decodes and validates the output of [`KeyShare::to_bytes`].
     pub(super) fn from_bytes(bytes: &Secret) -> Result<Self, RoundError> {
-        // The share is from this participant's disk, so there is no sender to name in an error.
+        // The share comes from this participant's disk, so there is no sender to blame (hence 0).
         let (party, package) = decode::<(Party, PublicKeyPackage)>(bytes.expose(), 0)?;
         Self::new(party, package)
     }
@@ -130,8 +135,7 @@ impl KeyShare for DklsShare {
         encode_secret(&(&self.party, self.public.package()))
     }
 
-    /// 32 bytes, big-endian. A backup doesn't contain what the participant shares with each other
-    /// participant.
+    /// Returns the scalar as 32 big-endian bytes. The pairwise setup isn't part of a backup.
     fn signing_share(&self) -> Secret {
         Secret::new(self.party.poly_point.to_repr().to_vec())
     }
@@ -149,7 +153,8 @@ impl KeyShare for DklsShare {
     }
 }
 
-/// Decodes a restored scalar, and checks that it is the one of the participant's public share.
+/// Decodes a scalar restored from a backup, and verifies it against `participant`'s verifying
+/// share.
 pub(super) fn restored_scalar(
     public: &DklsPublic,
     participant: u16,

@@ -1,9 +1,11 @@
-//! Signing with a share, in three rounds. The secrets of a session exist only in memory, and each is
-//! used once.
+//! The three-round DKLs23 signing protocol, started through `KeyShare::start_signing`.
 //!
-//! An ECDSA signature contains products of secrets of which each signer has only a part. So in rounds
-//! 1 and 2 each pair of signers multiplies its parts, with private messages that reveal neither. In
-//! round 3 each signer returns a partial signature, and the server combines them.
+//! An ECDSA signature involves products of secrets that are shared among the signers. In rounds 1
+//! and 2, each pair of signers runs a two-party multiplication over private messages, which reveals
+//! neither input. In round 3, each signer returns a partial signature for the server to combine.
+//!
+//! A session can sign several hashes (its *inputs*). Its secrets exist only in memory, and each is
+//! used once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,35 +34,40 @@ use crate::threshold::{
     SigningPayload, SigningSession,
 };
 
+/// Domain separator for the per-input signing ID.
 const DOMAIN: &[u8] = b"strongroom/dkls23-sign/v1\0";
 
+/// A signing session that is waiting for the other signers' messages.
 pub(super) struct Signing {
+    /// This signer's participant number.
     me: u16,
     signers: BTreeSet<u16>,
     inputs: Vec<Input>,
     stage: Stage,
 }
 
-/// A message to sign, and the party that signs it.
+/// A hash to sign, and the party for the (child) key that signs it.
 struct Input {
     party: Party,
     data: SignData,
 }
 
-/// What this signer keeps of an input between rounds 1 and 2.
+/// The per-input state carried from round 1 to round 2.
 type Round1State = (UniqueKeep1to2<Secp256k1>, BTreeMap<PartyIndex, KeepPhase1to2<Secp256k1>>);
-/// What this signer keeps of an input between rounds 2 and 3.
+/// The per-input state carried from round 2 to round 3.
 type Round2State = (UniqueKeep2to3<Secp256k1>, BTreeMap<PartyIndex, KeepPhase2to3<Secp256k1>>);
 
+/// The round whose messages are awaited, with one state per input.
 enum Stage {
     Round1(Vec<Round1State>),
     Round2(Vec<Round2State>),
 }
 
-/// For each receiver: one message for each input, in order.
+/// Outgoing messages by receiver: one per input, in input order.
 type Messages<T> = ByParticipant<Vec<T>>;
 
 impl Signing {
+    /// Validates the session and returns round 1 with its private messages.
     pub(super) fn begin(
         share: &DklsShare,
         session: &SigningSession,
@@ -78,8 +85,8 @@ impl Signing {
             let message_hash: [u8; 32] = message
                 .as_slice()
                 .try_into()
-                .map_err(|_length| RoundError::Invalid("ECDSA signs a hash of 32 bytes"))?;
-            // Each input has its own id, so that messages for one are invalid for another.
+                .map_err(|_length| RoundError::Invalid("an ECDSA payload must be a 32-byte hash"))?;
+            // Each input gets its own ID, so that messages for one input are invalid for another.
             let number = u64::try_from(number).unwrap_or(u64::MAX).to_be_bytes();
             let sign_id = Sha256::new_with_prefix(DOMAIN)
                 .chain_update(id)
@@ -107,7 +114,7 @@ impl Signing {
         self.signers.iter().copied().filter(|signer| *signer != self.me).collect()
     }
 
-    /// Decodes what the other signers sent. Returns the messages of each input.
+    /// Decodes the other signers' private messages and groups them by input.
     fn decode_messages<T: Serialize + DeserializeOwned>(
         &self,
         received: &RoundInput<'_>,
@@ -122,11 +129,11 @@ impl Signing {
                 let parties = parties(message);
                 parties.sender == from && parties.receiver == to
             };
-            // An honest sender may have read other inputs or numbers in a log that was given up. No
-            // secret was used yet, so it needs no ban.
+            // An honest sender may have taken different inputs or participant numbers from a log
+            // that was since rolled back. No secret has been used yet, so no ban is needed.
             if messages.len() != by_input.len() || !messages.iter().all(addressed) {
                 let reason =
-                    format!("participant {sender} signs other inputs or with other participants");
+                    format!("participant {sender} is signing different inputs or with different signers");
                 return Err(RoundError::Failed(reason));
             }
             for (input, message) in by_input.iter_mut().zip(messages) {
@@ -136,7 +143,7 @@ impl Signing {
         Ok(by_input)
     }
 
-    /// Finishes round 1.
+    /// Consumes the round 1 messages and produces those of round 2.
     fn finish_round1(
         self,
         states: Vec<Round1State>,
@@ -159,8 +166,8 @@ impl Signing {
         Ok(RoundOutcome::Continue(Box::new(next), output))
     }
 
-    /// Finishes round 2 with a partial signature of each payload: the nonce point's x, and the
-    /// terms u and w. A signer alone can't verify it.
+    /// Consumes the round 2 messages and returns one partial signature per input: the nonce point's
+    /// x-coordinate followed by the terms `u` and `w`. A signer can't verify it on its own.
     fn finish_round2(
         self,
         states: Vec<Round2State>,
@@ -199,7 +206,7 @@ impl Round for Signing {
     }
 }
 
-/// Appends an input's messages to those for their receivers.
+/// Appends each of an input's messages to its receiver's list.
 fn add<T>(
     messages: Vec<T>,
     parties: impl Fn(&T) -> &PartiesMessage,

@@ -1,8 +1,9 @@
-//! The rounds of a distributed key generation (frost-core's `keys::dkg`).
+//! The two rounds of FROST's distributed key generation (DKG), wrapping frost-core's `keys::dkg`.
 //!
-//! To generate a key, each participant chooses a random polynomial, and commits to it in round 1. In
-//! round 2 it gives each other participant a point of it. The sum of the points that a participant
-//! gets is its share.
+//! Each participant picks a random polynomial and broadcasts a commitment to it in round 1. In
+//! round 2, it privately sends each other participant that participant's evaluation of the
+//! polynomial. The evaluations for a participant add up to its share. For new shares of an existing
+//! key, see `reshare.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,25 +24,29 @@ use crate::threshold::{
     RoundOutput,
 };
 
+/// A participant's DKG state while it waits for the messages of a round.
 pub(super) enum Ceremony<C: Suite> {
     Round1 {
         plan: CeremonyPlan,
         secret: Box<round1::SecretPackage<C>>,
+        /// This participant's own broadcast, which must come back unchanged.
         broadcast: Vec<u8>,
     },
     Round2 {
         plan: CeremonyPlan,
         secret: Box<round2::SecretPackage<C>>,
+        /// The other participants' round 1 commitments.
         packages: BTreeMap<Identifier<C>, round1::Package<C>>,
     },
 }
 
-/// Converts an error of the library. Names the participant that caused it, if there is proof.
+/// Converts a library error, blaming the participant that provably caused it, if any.
 fn blame<C: Suite>(plan: &CeremonyPlan, error: &frost_core::Error<C>) -> RoundError {
     explain(&plan.participants, error).into()
 }
 
 impl<C: Suite> Ceremony<C> {
+    /// Starts the DKG and returns round 1 with this participant's commitment.
     pub(super) fn generate(
         plan: &CeremonyPlan,
     ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
@@ -98,8 +103,8 @@ impl<C: Suite> Round for Ceremony<C> {
     }
 }
 
-/// Finishes round 1: gives each other participant its part, because all have published their
-/// commitments.
+/// Finishes round 1. All commitments are now published, so this participant can deal each of the
+/// others its secret share.
 fn deal<C: Suite>(
     plan: CeremonyPlan,
     secret: round1::SecretPackage<C>,

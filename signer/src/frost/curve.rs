@@ -1,7 +1,8 @@
-//! Polynomials of public points, for any FROST ciphersuite. The shares of a key are the values of a
-//! secret polynomial, and its value at 0 is the private key. The shares' public points, called
-//! *verifying shares*, are the values of the same polynomial times the generator. So anybody can
-//! compute the public key or another participant's verifying share from them.
+//! Polynomial arithmetic on curve points for any FROST ciphersuite, used to verify a reshare.
+//!
+//! A key's shares are evaluations of a secret polynomial whose value at 0 is the private key. Each
+//! *verifying share* is a share times the generator. The public key and any participant's verifying
+//! share can therefore be interpolated from public data alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::threshold::RoundError;
 
 pub(super) type Point<C> = <<C as Ciphersuite>::Group as Group>::Element;
 
-/// Converts a participant's number to a scalar.
+/// Converts a participant number to a scalar by double-and-add.
 pub(super) fn scalar<C: Ciphersuite>(participant: u16) -> Scalar<C> {
     let zero = <C::Group as Group>::Field::zero();
     let one = <C::Group as Group>::Field::one();
@@ -25,7 +26,7 @@ pub(super) fn scalar<C: Ciphersuite>(participant: u16) -> Scalar<C> {
     })
 }
 
-/// The Lagrange coefficient of `participant` for interpolation at `x`.
+/// Returns the Lagrange coefficient of `participant` for interpolation at `x`.
 pub(super) fn lagrange_coefficient<C: Ciphersuite>(
     participants: &BTreeSet<u16>,
     participant: u16,
@@ -58,13 +59,14 @@ pub(super) fn interpolate<C: Ciphersuite>(
     Ok(sum)
 }
 
-/// Computes the public key from verifying shares.
+/// Interpolates the public key from verifying shares.
 pub(super) fn interpolate_key<C: Ciphersuite>(
     points: &BTreeMap<u16, Point<C>>,
 ) -> Result<Point<C>, RoundError> {
     interpolate::<C>(points, <C::Group as Group>::Field::zero())
 }
 
+/// Serializes a point. Fails for the identity.
 pub(super) fn encode<C: Ciphersuite>(point: &Point<C>) -> Result<Vec<u8>, RoundError> {
     C::Group::serialize(point)
         .map(|bytes| bytes.as_ref().to_vec())
@@ -73,12 +75,13 @@ pub(super) fn encode<C: Ciphersuite>(point: &Point<C>) -> Result<Vec<u8>, RoundE
 
 pub(super) fn to_point<C: Ciphersuite>(share: &VerifyingShare<C>) -> Result<Point<C>, RoundError> {
     let bytes = share.serialize()?;
-    // frost-core doesn't expose the point of a verifying share, but it does for a commitment with the same encoding.
+    // frost-core doesn't expose a verifying share's point, but does expose that of a coefficient
+    // commitment, which has the same encoding.
     Ok(CoefficientCommitment::<C>::deserialize(&bytes)?.value())
 }
 
-/// Evaluates a committed refresh polynomial, whose constant term is zero. The result is the public point of the refresh
-/// share that `participant` must receive.
+/// Evaluates the commitment to a refresh polynomial, whose constant term is zero and omitted. The
+/// result is the public point of the refresh share that `participant` must receive.
 pub(super) fn evaluate_commitment<C: Ciphersuite>(
     package: &round1::Package<C>,
     participant: u16,
@@ -102,7 +105,7 @@ pub(super) fn multiply_generator<C: Ciphersuite>(scalar: &[u8]) -> Result<Point<
     Ok(C::Group::generator() * scalar)
 }
 
-/// Decodes concatenated points.
+/// Decodes concatenated points. Returns `None` if any point is invalid or bytes are left over.
 pub(super) fn decode_points<C: Ciphersuite>(bytes: &[u8]) -> Option<Vec<Point<C>>> {
     let length = C::Group::serialize(&C::Group::generator()).ok()?.as_ref().len();
     let chunks = bytes.chunks_exact(length);

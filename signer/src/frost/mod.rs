@@ -1,10 +1,13 @@
-//! FROST (RFC 9591) for any curve: key generation, resharing and signing. Its public half is
-//! [`strongroom_chains::threshold::frost`].
+//! FROST threshold Schnorr signatures (RFC 9591): DKG, resharing and signing, generic over the
+//! ciphersuite.
 //!
-//! As in the library, a *key package* is what one participant has, with its secret share, and the
-//! *public key package* is what everybody knows: the public key, and the public point of each share.
-//! A child key is the key plus an *offset* that everybody can compute, and Taproot adds its *tweak*
-//! (BIP 341). So each participant adds both to its share.
+//! The request handlers drive it through [`ThresholdProtocol`]. The parts that need no secrets are
+//! in [`strongroom_chains::threshold::frost`].
+//!
+//! As in frost-core, a *key package* holds one participant's secret share, and the *public key
+//! package* holds the public key and every share's public point (its *verifying share*). A child
+//! key is the key plus a publicly computable *offset*, and Taproot adds a *tweak* (BIP 341). Each
+//! participant adds both to its share before signing.
 
 mod ceremony;
 mod curve;
@@ -38,13 +41,15 @@ use ceremony::Ceremony;
 use reshare::Resharing;
 use signing::Signing;
 
-/// A ciphersuite, with what only the holder of a share needs.
+/// A FROST ciphersuite, extended with the operations on secret shares.
 pub trait Suite: public::Suite {
+    /// The protocol that the log records for keys of this ciphersuite.
     const PROTOCOL: Protocol;
-    /// [`public::Suite::tweak`] for a share.
+    /// Applies [`public::Suite::tweak`] to a share. The default leaves the share unchanged.
     fn tweak_share(package: KeyPackage<Self>) -> KeyPackage<Self> {
         package
     }
+    /// Zeroizes a secret scalar.
     fn wipe(scalar: &mut Scalar<Self>);
 }
 
@@ -65,14 +70,18 @@ impl Suite for Ed25519 {
     }
 }
 
+/// The [`ThresholdProtocol`] implementation for the ciphersuite `C`.
 pub struct Frost<C>(PhantomData<fn() -> C>);
+/// FROST on secp256k1, producing BIP 340 signatures for Taproot.
 pub static TAPROOT: Frost<Taproot> = Frost(PhantomData);
+/// FROST on Ed25519.
 pub static ED25519: Frost<Ed25519> = Frost(PhantomData);
 
+/// One participant's share, with the key's public data in both decoded and encoded form.
 struct FrostShare<C: Suite> {
     participant: u16,
     key_package: KeyPackage<C>,
-    /// The hash of the secret scalar, which shows if it changes in memory.
+    /// The hash of the secret scalar, used to detect memory corruption.
     checksum: Digest,
     public: PublicKeyPackage<C>,
     public_key: Vec<u8>,
@@ -126,14 +135,15 @@ fn corrupt(error: impl ToString) -> RoundError {
     RoundError::Corrupt(error.to_string())
 }
 
-/// An error of the library that is proven against nobody.
+/// Converts a library error without blaming any participant.
 impl<C: Ciphersuite> From<frost_core::Error<C>> for RoundError {
     fn from(error: frost_core::Error<C>) -> Self {
         Self::Failed(error.to_string())
     }
 }
 
-/// Makes a participant's key package from its secret scalar, which must match its verifying share.
+/// Rebuilds a participant's key package from its secret scalar, which must match its verifying
+/// share.
 fn restore<C: Suite>(
     public: &PublicKeyPackage<C>,
     participant: u16,
@@ -150,6 +160,8 @@ fn restore<C: Suite>(
 }
 
 impl<C: Suite> FrostShare<C> {
+    /// Builds a share, verifying that the key package belongs to `participant` and matches
+    /// `public`.
     fn new(
         participant: u16,
         key_package: KeyPackage<C>,
@@ -170,6 +182,8 @@ impl<C: Suite> FrostShare<C> {
         Ok(Self { participant, key_package, checksum, public, public_key, public_key_package })
     }
 
+    /// Decodes participant number (u16) ‖ key package length (u32) ‖ key package ‖ public key
+    /// package. The integers are big-endian.
     fn from_bytes(bytes: &Secret) -> Result<Self, RoundError> {
         let decode = || {
             let (participant, rest) = bytes.expose().split_first_chunk::<2>()?;
@@ -184,8 +198,10 @@ impl<C: Suite> FrostShare<C> {
         Self::new(participant, key_package, public)
     }
 
-    /// The key package that signs for the child at `path`. Its verifying share comes from the public key package, so a
-    /// share that was miscalculated doesn't match it.
+    /// Returns the key package that signs for the child at `path`.
+    ///
+    /// Its verifying share is derived from the public key package rather than from the secret, so a
+    /// miscalculated share won't match it.
     fn child_key_package(&self, path: Option<KeyPath>) -> Result<KeyPackage<C>, RoundError> {
         let own = &self.key_package;
         let public = child_package(&self.public, path, &[self.participant].into())?;
@@ -198,7 +214,7 @@ impl<C: Suite> FrostShare<C> {
             let mut bytes = bytes
                 .as_slice()
                 .try_into()
-                .map_err(|_length| corrupt("the scalar has another length"))?;
+                .map_err(|_length| corrupt("the scalar has the wrong length"))?;
             let mut scalar =
                 <C::Group as Group>::Field::deserialize(&bytes).map_err(corrupt)? + offset;
             bytes = <C::Group as Group>::Field::serialize(&scalar);
@@ -208,7 +224,7 @@ impl<C: Suite> FrostShare<C> {
         }
         let id = *own.identifier();
         let verifying_share = public.verifying_shares().get(&id).copied();
-        let verifying_share = verifying_share.ok_or_else(|| corrupt("it has no public point"))?;
+        let verifying_share = verifying_share.ok_or_else(|| corrupt("it has no verifying share"))?;
         let key = *public.verifying_key();
         let threshold = *own.min_signers();
         Ok(C::tweak_share(KeyPackage::new(id, signing_share, verifying_share, key, threshold)))

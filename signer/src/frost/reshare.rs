@@ -1,20 +1,25 @@
-//! Gives all participants new shares of an existing key, including a joining participant who has none. Old shares
-//! become useless, unless an attacker has `threshold` of them from the same epoch.
+//! Refresh and reshare of a FROST key: every participant gets a new share of the same key,
+//! including at most one *joining* participant that has no share yet.
 //!
-//! Two protocols run at the same time:
-//! - *Refresh* (frost-core's `keys::refresh`): each participant deals shares of a polynomial that is zero at zero. So
-//!   the key stays the same, but every share changes.
-//! - *Repair* (frost-core's `keys::repairable`, ePrint 2017/1155): the helpers compute the joining participant's share,
-//!   and only that participant learns it. Each helper splits its weighted share into *deltas*, one for each helper, and
-//!   the sum of the deltas that a helper receives is its *sigma*. Repair alone can't identify a cheater, so here the
-//!   helpers also commit to their deltas.
+//! The old shares become useless, unless an attacker holds `threshold` of them from the same
+//! generation (epoch).
+//!
+//! Two protocols run concurrently:
+//!
+//! - *Refresh* (frost-core's `keys::refresh`): each participant deals shares of a polynomial whose
+//!   constant term is zero, so every share changes but the key doesn't.
+//! - *Repair* (frost-core's `keys::repairable`, ePrint 2017/1155): `threshold` existing
+//!   participants, the *helpers*, compute the joining participant's share so that only that
+//!   participant learns it. Each helper splits its Lagrange-weighted share into *deltas*, one per
+//!   helper. The sum of the deltas that a helper receives is its *sigma*. Repair alone can't
+//!   identify a cheater, so here the helpers also commit to their deltas.
 //!
 //! | round | broadcasts, recorded in the log | private messages |
 //! |---|---|---|
 //! | 1 | commitments to the refresh polynomial and, from helpers, to the deltas | deltas between helpers |
 //! | 2 | | refresh shares and, from helpers to the joining participant, sigmas |
 //!
-//! The threshold is always the key's own, never one from a message (CVE-2025-58359).
+//! The threshold always comes from the key, never from a message (CVE-2025-58359).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,16 +50,18 @@ use crate::threshold::{
     RoundOutput,
 };
 
+/// One participant's state in a refresh or reshare.
 pub(super) struct Resharing<C: Ciphersuite> {
-    /// Its threshold is the key's own.
+    /// The plan, whose threshold has been checked against the key's.
     plan: CeremonyPlan,
+    /// The public key package of the old shares.
     public: PublicKeyPackage<C>,
     /// This participant's old share. The joining participant has none.
     own: Option<KeyPackage<C>>,
     state: State<C>,
 }
 
-/// What a participant keeps while it waits for a round's messages.
+/// The state that a participant keeps while it waits for a round's messages.
 enum State<C: Ciphersuite> {
     Round1 {
         secret: Box<round1::SecretPackage<C>>,
@@ -69,14 +76,14 @@ enum State<C: Ciphersuite> {
     },
 }
 
-/// For each helper, the public points of the deltas that it gives to the helpers.
+/// Commitments to the deltas, by sending helper and then by receiving helper.
 type DeltaCommitments<C> = BTreeMap<u16, BTreeMap<u16, Point<C>>>;
 
 fn culprit(culprit: u16, reason: &str) -> RoundError {
     RoundError::Culprit { culprit, reason: reason.to_owned() }
 }
 
-/// Encodes `first` with its length before it, then `rest`.
+/// Encodes the length of `first` (u32, big-endian), then `first`, then `rest`.
 fn encode_pair(first: &[u8], rest: &[u8]) -> Vec<u8> {
     let length = u32::try_from(first.len()).unwrap_or(u32::MAX);
     [length.to_be_bytes().as_slice(), first, rest].concat()
@@ -88,6 +95,7 @@ fn decode_pair(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 impl CeremonyPlan {
+    /// Validates the participants and helpers against the key's threshold.
     fn check_resharing(&self, threshold: u16) -> Result<(), RoundError> {
         let invalid = |reason| Err(RoundError::Invalid(reason));
         if !self.participants.contains(&self.own_id) {
@@ -146,13 +154,16 @@ impl<C: Suite> Round for Resharing<C> {
 }
 
 impl<C: Suite> Resharing<C> {
+    /// Validates the plan and returns round 1 with its messages. `own` is `None` only for the
+    /// joining participant.
     pub(super) fn start(
         mut plan: CeremonyPlan,
         public: PublicKeyPackage<C>,
         own: Option<KeyPackage<C>>,
     ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         if plan.helpers.is_empty() {
-            // A participant with a restored scalar has its whole share, so it takes part like all others.
+            // A participant with a restored scalar has its whole share, so a plain refresh
+            // suffices.
             plan.joining = None;
         }
         let threshold =
@@ -163,12 +174,12 @@ impl<C: Suite> Resharing<C> {
         plan.check_resharing(threshold)?;
         if own.is_none() != (plan.joining == Some(plan.own_id)) {
             return Err(RoundError::Invalid(
-                "everyone except the joining participant must have a share",
+                "every participant except the joining one must have a share",
             ));
         }
         if own.as_ref().is_some_and(|own| *own.min_signers() != threshold) {
             return Err(RoundError::Corrupt(
-                "the share has another threshold than the key".to_owned(),
+                "the share's threshold differs from the key's".to_owned(),
             ));
         }
         let count = plan.count();
@@ -179,8 +190,8 @@ impl<C: Suite> Resharing<C> {
         let mut private_messages = ByParticipant::new();
         let mut commitments = Vec::new();
         let mut own_delta = None;
-        // A helper splits its weighted share into deltas, and commits to each of them, so that a wrong one proves who
-        // cheated.
+        // A helper splits its weighted share into deltas and commits to each, so that a wrong delta
+        // identifies the cheater.
         if let (true, Some(joining), Some(own)) = (plan.is_helper(), plan.joining, &own) {
             let helpers =
                 plan.helpers.iter().map(|id| identifier(*id)).collect::<Result<Vec<_>, _>>()?;
@@ -209,7 +220,8 @@ impl<C: Suite> Resharing<C> {
         Ok((round, RoundOutput { broadcast, private_messages }))
     }
 
-    /// Decodes and checks the broadcasts of round 1: refresh packages, and the helpers' commitments to deltas.
+    /// Decodes and verifies the round 1 broadcasts. Returns the other participants' refresh
+    /// packages and the helpers' delta commitments.
     #[expect(clippy::type_complexity, reason = "two maps that the caller names")]
     fn read_broadcasts(
         &self,
@@ -247,7 +259,8 @@ impl<C: Suite> Resharing<C> {
         Ok((packages, deltas))
     }
 
-    /// Checks that a helper's deltas add up to its share times its Lagrange coefficient.
+    /// Verifies that a helper's committed deltas add up to its share times its Lagrange
+    /// coefficient.
     fn check_deltas(
         &self,
         helper: u16,
@@ -265,13 +278,15 @@ impl<C: Suite> Resharing<C> {
         }
     }
 
+    /// Verifies the round 1 messages, then deals the refresh shares and, as a helper, the sigma.
     fn finish_round1(mut self, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         let (packages, deltas) = self.read_broadcasts(received.broadcasts)?;
         let State::Round1 { secret, own_delta, .. } = self.state else {
             return Err(RoundError::Invalid("round 1 is over"));
         };
         let mut sigma = None;
-        // A helper adds up the deltas that it received. The sum hides each helper's share from the joining participant.
+        // A helper sums the deltas that it received. The sum hides each helper's share from the
+        // joining participant.
         if let Some(own_delta) = own_delta {
             let mut received_deltas = vec![own_delta];
             for (sender, message) in received.private_messages {
@@ -307,6 +322,8 @@ impl<C: Suite> Resharing<C> {
         Ok(RoundOutcome::Continue(Box::new(self), output))
     }
 
+    /// Verifies the refresh shares and sigmas against their commitments, and computes the new
+    /// share.
     fn finish_round2(self, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         let State::Round2 { secret, packages, deltas } = self.state else {
             return Err(RoundError::Invalid("round 1 is not over"));
@@ -339,10 +356,10 @@ impl<C: Suite> Resharing<C> {
                 return Err(malformed());
             }
         }
-        // The refresh needs an old share of every participant, so the joining one first gets the share that it would
-        // have had.
+        // The refresh needs an old share for every participant, so first give the joining one the
+        // share that it would have had.
         let public = add_joining(&self.public, &plan)?;
-        // Only the joining participant has no share, and computes it from the sigmas.
+        // Only the joining participant has no share. It recovers one from the sigmas.
         let own = match self.own {
             Some(own) => own,
             None => {
@@ -361,7 +378,8 @@ impl<C: Suite> Resharing<C> {
     }
 }
 
-/// Checks that the public key is unchanged, and that `threshold` of the new shares belong to it.
+/// Verifies that the public key and threshold are unchanged, and that the first `threshold` new
+/// verifying shares interpolate to that key.
 fn check_key<C: Ciphersuite>(
     new: &PublicKeyPackage<C>,
     old: &PublicKeyPackage<C>,
@@ -381,7 +399,8 @@ fn check_key<C: Ciphersuite>(
     Err(RoundError::Failed("the new shares belong to another key".to_owned()))
 }
 
-/// Adds the joining participant's verifying share to the old package, by interpolation of the helpers' shares.
+/// Returns the old package with the joining participant's verifying share added, interpolated from
+/// those of the helpers.
 fn add_joining<C: Ciphersuite>(
     public: &PublicKeyPackage<C>,
     plan: &CeremonyPlan,

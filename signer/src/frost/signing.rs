@@ -1,5 +1,7 @@
-//! A FROST signing session, which can sign several payloads. In round 1, each signer commits to a pair of nonces for
-//! each payload. In round 2, it signs with them.
+//! The two-round FROST signing protocol (RFC 9591), started through `KeyShare::start_signing`.
+//!
+//! A session can sign several payloads. In round 1, each signer broadcasts a commitment to one
+//! nonce pair per payload. In round 2, it returns its partial signatures for the server to combine.
 
 use std::collections::BTreeSet;
 
@@ -15,16 +17,16 @@ use crate::threshold::{
     RoundOutput, SigningPayload, SigningSession,
 };
 
-/// A session after round 1. It waits for the commitments of all signers.
+/// A session that has sent its round 1 commitments and is waiting for those of all signers.
 pub(super) struct Signing<C: Suite> {
     own_id: u16,
     signers: BTreeSet<u16>,
-    /// The broadcast of this signer. The server must return it unchanged.
+    /// This signer's broadcast, which the server must relay back unchanged.
     own_commitments: Vec<u8>,
     payloads: Vec<SigningPayload>,
-    /// One for each payload. They can't be cloned and are never stored, because nonces that sign twice reveal the key
-    /// share.
+    /// One per payload. Never cloned or persisted, because reusing a nonce reveals the key share.
     secrets: Vec<PayloadSecrets<C>>,
+    /// Whether to verify each partial signature before returning it.
     verifies_own_part: bool,
 }
 
@@ -36,8 +38,8 @@ struct PayloadSecrets<C: Suite> {
     checksum: Digest,
 }
 
-/// Hashes the secrets of a payload. If a bit of them changes in memory, the partial signature shows what it was, so it
-/// must not be sent.
+/// Hashes a payload's secrets to detect memory corruption. A partial signature made after a bit
+/// flip would leak the value of that bit, so it must not be sent.
 fn checksum<C: Suite>(key_package: &KeyPackage<C>, nonces: &round1::SigningNonces<C>) -> Digest {
     let scalars = Zeroizing::new([
         key_package.signing_share().serialize(),
@@ -48,13 +50,13 @@ fn checksum<C: Suite>(key_package: &KeyPackage<C>, nonces: &round1::SigningNonce
 }
 
 impl<C: Suite> PayloadSecrets<C> {
-    /// Uses up the nonces for a partial signature.
+    /// Consumes the nonces to produce a partial signature, and verifies it if `verifies` is set.
     fn sign(self, package: &SigningPackage<C>, verifies: bool) -> Result<Vec<u8>, RoundError> {
         let partial_signature = round2::sign(package, &self.nonces, &self.key_package)?;
         if checksum(&self.key_package, &self.nonces) != self.checksum {
             return Err(corrupt("its secrets have changed in memory"));
         }
-        // Others would mistake the invalid signature of a faulty host for cheating, so it isn't sent.
+        // An invalid signature from faulty hardware would look like cheating, so withhold it.
         if verifies {
             frost_core::verify_signature_share(
                 *self.key_package.identifier(),
@@ -70,6 +72,7 @@ impl<C: Suite> PayloadSecrets<C> {
 }
 
 impl<C: Suite> Signing<C> {
+    /// Validates the session, generates the nonces, and returns round 1 with their commitments.
     pub(super) fn start(
         share: &FrostShare<C>,
         session: &SigningSession,
@@ -125,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// The secrets of participant 1, and a message with the commitments of both participants.
+    /// Returns participant 1's secrets, and a signing package with both participants' commitments.
     fn after_round_1() -> (PayloadSecrets<Taproot>, SigningPackage<Taproot>) {
         let (shares, _) =
             generate_with_dealer::<Taproot, _>(2, 2, IdentifierList::Default, &mut OsRng).unwrap();

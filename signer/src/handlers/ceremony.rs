@@ -1,7 +1,9 @@
-//! Begins ceremonies, which generate keys. The server only names a key, and the signer takes part
-//! if its own log shows that users approved the ceremony with it. `device.rs` creates keys that a
-//! token or Vault holds as a whole. `ceremony_rounds.rs` generates MPC keys, and
-//! `multisig.rs` those of multisig wallets.
+//! Authorization and confirmation steps shared by all key generation ceremonies.
+//!
+//! The server's request only names a key. The signer takes part only if its own copy of the log
+//! shows an approved ceremony that lists it as a participant. The key is generated elsewhere: in
+//! `device.rs` for single keys in an HSM or Vault, `ceremony_rounds.rs` for MPC keys, and
+//! `multisig.rs` for multisig wallets.
 
 use strongroom_domain::{
     Bytes, ErrorCode, KeyId, SignerId, approval_message,
@@ -13,16 +15,17 @@ use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
 use crate::{evidence::RequiredPositions, sealing::SealingPublic};
 
 impl Signer {
-    /// The ceremony of a key, with this signer's number. Fails unless the log shows it approved
-    /// with this signer, and enough witnesses have cosigned the entry that the request relies on.
-    /// `position` looks that entry up.
+    /// Returns a key's ceremony and this signer's participant number.
+    ///
+    /// Fails unless the log shows the ceremony as approved with this signer, all participants are
+    /// trusted, and enough witnesses have recently cosigned the entry that `position` looks up.
     pub(super) fn approved_ceremony(
         &self,
         key: KeyId,
         position: impl FnOnce(&RequiredPositions, KeyId) -> u64,
     ) -> Result<(Ceremony, u16), SignerRequestError> {
         let mut follower = self.follower_mut();
-        // Written to disk first, so that the log can't differ after a crash.
+        // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;
@@ -35,7 +38,7 @@ impl Signer {
         Ok((ceremony.clone(), ceremony.plan.index_of(self.id).ok_or_else(not_a_participant)?))
     }
 
-    /// Confirms the key with this signer's signature.
+    /// Returns this signer's signed confirmation of the generated key, for the server to record.
     pub(super) fn confirm_key(
         &self,
         key: KeyId,
@@ -50,7 +53,8 @@ impl Signer {
         Ok(SignerResponse::Confirmed { confirmed })
     }
 
-    /// The public key in the governance configuration for messages to a signer.
+    /// Returns the public key for encrypting private messages to `signer`, as listed in the
+    /// governance configuration.
     pub(super) fn sealing_key(
         &self,
         signer: SignerId,

@@ -1,7 +1,10 @@
-//! The rounds of a ceremony, which generates a key or changes its shares. From the second round on,
-//! each participant responds to the messages of the round before. The server's request contains the
-//! private ones. Broadcasts come from the log, so that all participants see the same ones. If a
-//! round is ordered again, the signer gives the same response.
+//! Runs the rounds of an MPC ceremony: a DKG or, on behalf of `change.rs`, a refresh or reshare.
+//!
+//! The server requests each round in turn. From round 2 on, a participant consumes the previous
+//! round's messages. Private messages arrive encrypted in the request, while broadcasts are read
+//! from the log so that all participants see the same ones. Rounds are idempotent: a repeated
+//! request gets the same response. An *epoch* numbers a generation of a key's shares, starting at
+//! 1.
 
 use std::{
     collections::BTreeMap,
@@ -30,55 +33,62 @@ use crate::{
     },
 };
 
-/// Ceremonies stay in memory for repeated requests, each with up to a megabyte of messages. If there
-/// are more, a finished one is forgotten, or else the oldest, which must then be retried.
+/// How many ceremonies stay in memory to serve repeated requests, each with up to a megabyte of
+/// messages. Beyond that, a finished one is evicted, or else the oldest, which must then be
+/// retried.
 const MAX_CEREMONIES: usize = 16;
 
 /// Ceremonies in progress. They exist only in memory, so a restart loses their secrets.
 #[derive(Default)]
 pub(super) struct Ceremonies {
-    /// Each with its number in the order in which they began.
+    /// Each ceremony with a sequence number, which orders them by start.
     running: BTreeMap<SessionPurpose, (u64, Arc<Mutex<RunningCeremony>>)>,
-    /// The number of the latest ceremony.
+    /// The last sequence number issued.
     begun: u64,
 }
 
+/// This signer's in-memory state of one ceremony.
 #[derive(Default)]
 struct RunningCeremony {
+    /// The round that is waiting for messages. `None` before the start and after the end.
     round: Option<Box<dyn Round>>,
-    /// This signer's broadcast and private messages of each round.
+    /// This signer's broadcast and private messages for each round so far.
     sent: Vec<(Bytes, Vec<PrivateMessage>)>,
-    /// The new share, until it is on disk.
+    /// The new share, kept here after a failed attempt to write it to disk.
     unstored: Option<Arc<dyn KeyShare>>,
 }
 
-/// A ceremony as the log describes it.
+/// A ceremony's parameters and broadcasts, as read from the log.
 pub(super) struct CeremonyTask {
     pub(super) work: SessionPurpose,
     pub(super) protocol: &'static dyn ThresholdProtocol,
-    /// The new share.
+    /// The name under which the new share is stored.
     pub(super) share_name: ShareName,
     pub(super) participants: BTreeMap<u16, SignerId>,
-    /// The broadcasts of each round.
+    /// The broadcasts, by round and sender.
     pub(super) rounds: BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
 }
 
 impl CeremonyTask {
+    /// Returns the ceremony's context without a session. For private messages, add
+    /// [`Self::session`].
     pub(super) fn context(&self) -> SessionContext<'_> {
         let work = self.work;
         let protocol = self.protocol.protocol();
         SessionContext { work, session: &NO_SESSION, protocol, participants: &self.participants }
     }
 
-    /// The session that the private messages of a round are encrypted for. After a rollback, the
-    /// log can repeat a ceremony with the same key and epoch. The random broadcasts of round 1 tell
-    /// the two apart, so that an old message can't make its honest sender look like a cheater.
+    /// Returns the session value to which a round's private messages are bound.
+    ///
+    /// After a rollback, the log can repeat a ceremony with the same key and epoch. The random
+    /// round 1 broadcasts distinguish the two runs, so that a replayed message can't make its
+    /// honest sender look like a cheater.
     fn session(&self, round: u16) -> Bytes {
         let broadcasts = self.broadcasts(1).filter(|_| round > 1).unwrap_or_default();
         Bytes(broadcasts.into_values().flat_map(Sha256::digest).collect())
     }
 
-    /// The log's broadcasts of a round, or `None` if some are missing.
+    /// Returns a round's broadcasts from the log, or `None` if any are missing.
     fn broadcasts(&self, round: u16) -> Option<ByParticipant<Vec<u8>>> {
         let sent = self.rounds.get(&round)?;
         self.participants
@@ -87,13 +97,14 @@ impl CeremonyTask {
             .collect()
     }
 
+    /// Returns whether the log contains `signer`'s round 1 broadcast.
     fn has_begun(&self, signer: SignerId) -> bool {
         self.rounds.get(&1).is_some_and(|sent| sent.contains_key(&signer))
     }
 }
 
 impl Ceremonies {
-    /// Finds a ceremony, or begins one.
+    /// Returns the state of a ceremony, creating it (and evicting another) if necessary.
     fn get(&mut self, work: SessionPurpose) -> Arc<Mutex<RunningCeremony>> {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
             let min_needed = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
@@ -113,7 +124,7 @@ impl Ceremonies {
 }
 
 impl RunningCeremony {
-    /// Whether the share is on disk, or the ceremony failed.
+    /// Returns whether the ceremony has stored its share or failed.
     fn is_over(&self) -> bool {
         self.round.is_none() && self.unstored.is_none() && !self.sent.is_empty()
     }
@@ -124,7 +135,7 @@ impl Signer {
         self.ceremonies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does this signer's part of a round that generates a key.
+    /// Runs one DKG round. After the last round, responds with the signed key confirmation.
     pub(super) fn generate_share(
         &self,
         key: KeyId,
@@ -166,8 +177,9 @@ impl Signer {
         }
     }
 
-    /// Does one round. `encrypted` are the private messages of the round before. Returns the new share
-    /// after the last round, once the share is on disk.
+    /// Runs one round of a ceremony. The last round returns the new share, once it is durable.
+    ///
+    /// `encrypted` holds the previous round's private messages. `start` is called to begin round 1.
     pub(super) fn ceremony_round(
         &self,
         task: &CeremonyTask,
@@ -176,18 +188,19 @@ impl Signer {
         start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), SignerRequestError>,
     ) -> Result<CeremonyProgress, SignerRequestError> {
         let ceremony = self.ceremonies().get(task.work);
-        // Requests of the same ceremony wait for each other. Other ceremonies continue.
+        // Serializes the requests of this ceremony without blocking other ceremonies.
         let mut ceremony = ceremony.lock().unwrap_or_else(PoisonError::into_inner);
         let index = usize::from(round).checked_sub(1);
         let sent = index.and_then(|index| ceremony.sent.get(index));
-        // Other participants may already have the first messages, and new ones wouldn't match them.
+        // Replay the earlier response: other participants may already have those messages, and
+        // fresh ones wouldn't match.
         if let Some((message, private_messages)) = sent.cloned() {
             return Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped {
                 message,
                 private_messages,
             })));
         }
-        // The share may be on disk although its confirmation was lost.
+        // The share may already be on disk if the confirmation was lost.
         if let Some(share) = self.stored_share(task)? {
             ceremony.unstored = None;
             return Ok(CeremonyProgress::Share(share));
@@ -195,8 +208,8 @@ impl Signer {
         if index != Some(ceremony.sent.len()) {
             return refuse(
                 ErrorCode::SignerProtocol,
-                "this signer doesn't know that round: retry the ceremony if the signer was \
-                 restarted",
+                "this signer has no state for that round: retry the ceremony if the signer was \
+                restarted",
             );
         }
         self.require_encryption()?;
@@ -252,7 +265,7 @@ impl Signer {
         let messages = self.ceremony_messages(task, round.saturating_sub(1), encrypted, &*previous);
         let (broadcasts, private_messages) = match messages {
             Ok(messages) => messages,
-            // A missing or invalid message doesn't end the round.
+            // A missing or undecryptable message doesn't consume the round, so it can be retried.
             Err(error) => {
                 ceremony.round = Some(previous);
                 return Err(error);
@@ -265,7 +278,7 @@ impl Signer {
         })
     }
 
-    /// The share if it is on disk already, because the request is a repeated one.
+    /// Loads the new share if an earlier request has already stored it.
     fn stored_share(
         &self,
         task: &CeremonyTask,
@@ -276,15 +289,15 @@ impl Signer {
         if !task.has_begun(self.id) {
             return Err(from_abandoned_log(task.share_name.epoch));
         }
-        // After a crash the file's name may not be on disk yet.
+        // After a crash, the file's directory entry may not have been fsynced yet.
         sync_directory(&self.directory).map_err(unavailable)?;
         let share =
             task.share_name.load(&self.sealer, &self.directory, task.protocol.protocol())?;
         Ok(Some(share))
     }
 
-    /// Stores the new share. If that fails, the share stays in memory, and the same request tries
-    /// again. After a crash before this, the ceremony must be retried.
+    /// Stores the new share. On failure it stays in memory, so that repeating the request retries
+    /// the write. A crash before this point requires retrying the whole ceremony.
     fn store(
         &self,
         task: &CeremonyTask,
@@ -301,8 +314,8 @@ impl Signer {
         Ok(CeremonyProgress::Share(share))
     }
 
-    /// The messages that `waiting` expects: broadcasts from the log, and private messages from the
-    /// request.
+    /// Collects the messages that `waiting` expects: broadcasts from the log, and private messages
+    /// from the request.
     fn ceremony_messages(
         &self,
         task: &CeremonyTask,
@@ -331,17 +344,19 @@ impl Signer {
     }
 }
 
-/// Refuses a protocol that this signer was built without.
+/// Returns the implementation of `protocol`, or refuses if this signer was built without it.
 pub(super) fn threshold_protocol(
     protocol: Protocol,
 ) -> Result<&'static dyn ThresholdProtocol, Refusal> {
-    let reason = || format!("this signer has no threshold protocol {}", protocol.name());
+    let reason = || format!("this signer doesn't support the threshold protocol {}", protocol.name());
     threshold::protocol(protocol).ok_or_else(|| Refusal::new(ErrorCode::SignerProtocol, reason()))
 }
 
-/// There is a share of this epoch, although this signer hasn't begun the ceremony according to the
-/// log. So the share is from before the log was rolled back, and other signers may have shares that
-/// nobody agreed to.
+/// Returns the error for a share that is on disk although the log shows no round 1 from this
+/// signer.
+///
+/// Such a share predates a log rollback, and the other signers may hold shares that were never
+/// agreed on.
 fn from_abandoned_log(epoch: u32) -> SignerRequestError {
     SignerRequestError::Unavailable(format!(
         "this signer has a share of epoch {epoch} from before the log was rolled back: retry the \
@@ -349,17 +364,21 @@ fn from_abandoned_log(epoch: u32) -> SignerRequestError {
     ))
 }
 
-/// The server names no session for a ceremony, because its key and epoch identify it.
+/// The empty session ID. The server assigns none to a ceremony, because key and epoch identify it.
 pub(super) static NO_SESSION: Bytes = Bytes(Vec::new());
 
+/// The result of one ceremony round.
 pub(super) enum CeremonyProgress {
-    /// This signer's messages. Another round follows.
+    /// The response with this signer's messages. Another round follows.
     Sent(Box<SignerResponse>),
+    /// The ceremony is complete, and this share is on disk.
     Share(Arc<dyn KeyShare>),
 }
 
-/// Converts an error of a ceremony. All its messages are encrypted or in the log, so a cheater can
-/// be named. But broadcasts aren't signed, and the server could forge one, so nobody is banned.
+/// Converts a ceremony error.
+///
+/// Every message is either encrypted or in the log, so a culprit can be named. It isn't banned,
+/// though, because broadcasts are unsigned and the server could have forged one.
 pub(super) fn ceremony_error(
     error: &RoundError,
     context: &SessionContext<'_>,

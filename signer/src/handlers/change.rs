@@ -1,8 +1,10 @@
-//! Changes the shares of a key, as the log shows approved. All future participants get new shares of the
-//! same key. A signer that joins has no share to begin with. Either helpers compute one for it,
-//! which are as many present participants as must sign, or officers have restored the secret scalar of a
-//! lost share from its backup. After a restart in the middle, the change must be retried as another
-//! epoch.
+//! Handles an approved *share change*: a refresh or reshare of an MPC key.
+//!
+//! Every participant of the next *epoch* (generation of shares) gets a new share of the same key;
+//! `ceremony_rounds.rs` runs the rounds. A joining signer starts without a share. Either
+//! `threshold` current participants, the *helpers*, compute one for it, or security officers have
+//! restored the secret scalar of a lost share from its backup. If a signer restarts midway, the
+//! change must be retried under a new epoch.
 
 use strongroom_domain::{
     Bytes, ErrorCode, KeyId, LogId, Refusal, approval_message,
@@ -21,12 +23,12 @@ use super::{
 };
 use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, Round, RoundOutput};
 
-/// A change of shares in which this signer takes part.
+/// A share change in which this signer participates.
 struct OwnChange {
     log: LogId,
     active: ActiveKey,
     change: ShareChange,
-    /// This signer's number after the change.
+    /// This signer's participant number after the change.
     participant: u16,
 }
 
@@ -38,7 +40,7 @@ impl OwnChange {
     fn plan(&self) -> CeremonyPlan {
         let request = &self.change.request;
         let joining = request.joining.map(|joining| joining.index);
-        // Requests can name helpers even if nobody joins, and then they have nothing to do.
+        // A request may name helpers even if no signer joins, in which case they are ignored.
         let helpers = request.helpers.iter().filter(|_| joining.is_some());
         CeremonyPlan {
             id: unique_session_id(self.work(), &NO_SESSION),
@@ -50,14 +52,16 @@ impl OwnChange {
         }
     }
 
-    /// Whether this is the signer that joins. A participant that lost its share joins again, too.
+    /// Returns whether this signer is the joining one, which includes a participant that lost its
+    /// share.
     fn joins(&self) -> bool {
         self.change.request.joining.is_some_and(|joining| joining.index == self.participant)
     }
 }
 
 impl Signer {
-    /// Does this signer's part of a round that changes a key's shares.
+    /// Runs one round of a share change. After the last round, responds with the signed
+    /// confirmation.
     pub(super) fn change_share(
         &self,
         key: KeyId,
@@ -81,7 +85,7 @@ impl Signer {
         }
     }
 
-    /// Starts with this signer's share, with its restored scalar, or with nothing.
+    /// Starts round 1 from this signer's share, from its restored scalar, or with no share.
     fn start_change(
         &self,
         own_change: &OwnChange,
@@ -105,9 +109,10 @@ impl Signer {
         start(CeremonyInput::Joining { public_key_package })
     }
 
-    /// The change of a key's shares. Fails unless the log shows it approved with this signer, no
-    /// participant is quarantined, and enough witnesses have cosigned the entry that the request
-    /// relies on.
+    /// Looks up the key's share change to `epoch`.
+    ///
+    /// Fails unless the log shows it as approved with this signer, no participant is quarantined,
+    /// and enough witnesses have recently cosigned the entry that the round depends on.
     fn approved_change(
         &self,
         key: KeyId,
@@ -115,7 +120,7 @@ impl Signer {
         round: u16,
     ) -> Result<OwnChange, SignerRequestError> {
         let mut follower = self.follower_mut();
-        // Written to disk first, so that the log can't differ after a crash.
+        // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
         let state = follower.audited()?.state();
 
@@ -136,11 +141,11 @@ impl Signer {
             Some(participant) => {
                 Ok(OwnChange { log, active: active.clone(), change: change.clone(), participant })
             }
-            None => refuse(ErrorCode::SignerNotInSet, "this signer takes no part in that change"),
+            None => refuse(ErrorCode::SignerNotInSet, "this signer is not a participant of that change"),
         }
     }
 
-    /// Confirms with this signer's signature that its new share is on disk.
+    /// Returns this signer's signed confirmation that its new share is on disk.
     fn confirm_epoch(&self, own_change: &OwnChange, share: &dyn KeyShare) -> SignerResponse {
         let key = own_change.active.plan.key;
         let epoch = own_change.change.epoch;

@@ -1,6 +1,8 @@
-//! Keys that a device, which is a token or Vault, holds as a whole. One signer creates the key. The others find it in
-//! Vault, or find copies of it in their own tokens, which their operators made with the vendor's tools. A device only
-//! signs what this signer computed from its own log, and only with keys that can't be exported.
+//! Single keys held in a *device* (an HSM or Vault), and the health probe for keys of every scheme.
+//!
+//! The ceremony's first participant creates the key. The others find it in Vault, or find a copy in
+//! their own HSM that their operators made with the vendor's tools. A device signs only what this
+//! signer computed from its own copy of the log, and only with non-exportable keys.
 
 use strongroom_chains::DevicePublicKey;
 use strongroom_domain::{
@@ -19,7 +21,7 @@ use crate::evidence::RequiredPositions;
 
 impl Signer {
     pub(super) fn hsm(&self) -> Result<&TimedHsm, SignerRequestError> {
-        let reason = "this signer has no token: add [hsm] to signer.toml";
+        let reason = "this signer has no HSM configured: add [hsm] to signer.toml";
         self.hsm.as_ref().ok_or_else(|| unavailable(reason))
     }
 
@@ -28,8 +30,8 @@ impl Signer {
         self.vault.as_deref().ok_or_else(|| unavailable(reason))
     }
 
-    /// Creates the key if this signer is the first participant, or finds the one that the first created. Each signer
-    /// tries the key before confirming it.
+    /// Handles the ceremony of a single key: the first participant creates the key, and the others
+    /// look it up. Each signer tests the key before confirming it.
     pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, SignerRequestError> {
         let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::for_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
@@ -53,13 +55,14 @@ impl Signer {
         };
         if created.is_some_and(|created| *created != public_key) {
             return Err(unavailable(format!(
-                "the key {key} here has another public key than the one of signer {creator}: \
-                 remove it and copy that key here, or use that signer's Vault"
+                "this signer's key {key} has a different public key than signer {creator}'s: \
+                remove it and copy that key here, or use that signer's Vault"
             )));
         }
         self.confirm_key(key, public_key, Bytes::default())
     }
 
+    /// Generates the key in the HSM, or returns it if it already exists.
     pub(super) fn generate_in_hsm(
         &self,
         key: KeyId,
@@ -76,13 +79,14 @@ impl Signer {
     fn find_in_hsm(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, SignerRequestError> {
         match self.hsm()?.run(move |hsm| hsm.public_key(kind, key.0)) {
             Err(HsmError::KeyMissing { id }) => Err(unavailable(format!(
-                "the token has no private key with the id {id} yet: copy it from the token that \
-                 created it, with the HSM vendor's tools"
+                "the HSM has no private key with the id {id} yet: copy it from the HSM that \
+                created it, using the vendor's tools"
             ))),
             other => Ok(other?),
         }
     }
 
+    /// Creates or looks up the Ed25519 key in Vault, tests it, and returns its public key.
     fn create_or_find_in_vault(
         &self,
         key: KeyId,
@@ -95,11 +99,12 @@ impl Signer {
         Ok(Bytes(public.to_vec()))
     }
 
-    /// Checks that this signer can use a key now. A device signs a challenge, and a file is decrypted.
+    /// Checks that this signer can currently use a key, by signing a challenge in the device or by
+    /// decrypting the key's file.
     pub(super) fn probe(&self, key: KeyId) -> Result<SignerResponse, SignerRequestError> {
         let active = logged_key(self.follower().audited()?.state(), key)?.active()?.clone();
         active.index_of(self.id).ok_or_else(not_a_participant)?;
-        // A signer that can't write its journal can't sign, whatever its keys can do.
+        // A signer that can't write its journal can't sign, even if its keys work.
         self.signing_history.check_writable()?;
         match active.plan.protocol.scheme() {
             KeyScheme::SingleKey => drop(self.sign_in_device(&active, challenge(key))?),
@@ -112,7 +117,7 @@ impl Signer {
         Ok(SignerResponse::Usable)
     }
 
-    /// Signs a message, which is a digest for ECDSA, and verifies the signature.
+    /// Signs `message` (a digest, for ECDSA) in the HSM or Vault, and verifies the signature.
     pub(super) fn sign_in_device(
         &self,
         active: &ActiveKey,
@@ -127,7 +132,7 @@ impl Signer {
         }
         let vault = self.vault()?;
         let name = key_name(key);
-        // Checked each time, because somebody may have changed the key's settings.
+        // Checked on every use, because a Vault administrator may have changed the key's settings.
         let public = vault.ed25519(&name)?;
         if active.public_key.as_slice() != public {
             return Err(corrupt(format!("Vault's key {name} differs from the one in the log")));
@@ -144,12 +149,13 @@ impl Signer {
     }
 }
 
-/// The key's label in a token, or its name in Vault.
+/// Returns the key's label in an HSM, or its name in Vault.
 fn key_name(key: KeyId) -> String {
     format!("strongroom-{key}")
 }
 
-/// A random message, which can't be the digest of a transaction. Its signature isn't sent to anybody.
+/// Returns a random, domain-separated digest that can't be a transaction's. Its signature never
+/// leaves the signer.
 pub(super) fn challenge(key: KeyId) -> Vec<u8> {
     possession_digest(key.0, &rand::random()).to_vec()
 }
@@ -170,7 +176,8 @@ impl From<HsmError> for SignerRequestError {
 impl From<VaultError> for SignerRequestError {
     fn from(error: VaultError) -> Self {
         use VaultError::{Refused, Unsuitable, WrongSignature};
-        // A missing key doesn't count, because it may be in another Vault than the one that responds now.
+        // A missing key isn't corruption: it may be in a different Vault than the one that
+        // responded.
         let is_corrupt =
             matches!(error, Unsuitable { .. } | WrongSignature { .. } | Refused { .. });
         if is_corrupt { corrupt(error) } else { unavailable(error) }

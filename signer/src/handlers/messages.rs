@@ -1,5 +1,8 @@
-//! Encrypts and decrypts the private messages of protocol rounds. A message can only be decrypted
-//! by its receiver, and for the same round and session.
+//! Encrypts and decrypts the private messages that signers exchange through the server during MPC
+//! ceremonies and signing sessions.
+//!
+//! This module binds each message to its purpose, session and round; [`crate::sealing`] does the
+//! cryptography. Only the receiver can decrypt a message, and only in that same context.
 
 use std::collections::BTreeMap;
 
@@ -15,20 +18,22 @@ use uuid::Uuid;
 use super::{Signer, SignerRequestError, refuse, unavailable};
 use crate::{sealing::MessageContext, threshold::ByParticipant};
 
+/// Domain separator for [`unique_session_id`].
 const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
 
-/// The session that messages belong to.
+/// The session to which private messages are bound.
 pub(super) struct SessionContext<'a> {
     pub(super) work: SessionPurpose,
-    /// Chosen by the server for signing. A ceremony has its broadcasts of round 1 here.
+    /// For signing, an ID chosen by the server. For a ceremony, the hashes of its round 1
+    /// broadcasts.
     pub(super) session: &'a Bytes,
     pub(super) protocol: Protocol,
-    /// The participants of the key, by number.
+    /// The key's participants, by participant number.
     pub(super) participants: &'a BTreeMap<u16, SignerId>,
 }
 
-/// A unique id for a session. The first byte is different for each kind of work, so a
-/// message for one kind can't be used in another.
+/// Derives a unique ID from a session's purpose and `session`. Each kind of purpose has its own tag
+/// byte, so a message for one kind can't be replayed in another.
 pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 32] {
     let mut hash = Sha256::new_with_prefix(DOMAIN);
     match work {
@@ -62,7 +67,7 @@ pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 3
 }
 
 impl SessionContext<'_> {
-    /// A signer's number, if it is a participant.
+    /// Returns a signer's participant number, or `None` if it isn't a participant.
     pub(super) fn number(&self, signer: SignerId) -> Option<u16> {
         self.participants
             .iter()
@@ -70,11 +75,12 @@ impl SessionContext<'_> {
             .map(|(number, _)| *number)
     }
 
-    /// The participant with this number.
+    /// Returns the signer with this participant number.
     pub(super) fn signer(&self, number: u16) -> Option<SignerId> {
         self.participants.get(&number).copied()
     }
 
+    /// Returns the label for [`MessageContext::protocol`].
     fn purpose(&self) -> String {
         let work = match self.work {
             SessionPurpose::Ceremony { .. } => "ceremony",
@@ -86,6 +92,7 @@ impl SessionContext<'_> {
         format!("{work}/{}", self.protocol.name())
     }
 
+    /// Returns the [`unique_session_id`], truncated to a UUID.
     fn session(&self) -> Uuid {
         let id = unique_session_id(self.work, self.session);
         Uuid::new_v8(std::array::from_fn(|index| id.get(index).copied().unwrap_or_default()))
@@ -93,7 +100,7 @@ impl SessionContext<'_> {
 }
 
 impl Signer {
-    /// Encrypts this signer's messages of a round.
+    /// Encrypts this signer's private messages of a round, each for its receiver.
     pub(super) fn encrypt_messages(
         &self,
         context: &SessionContext<'_>,
@@ -124,7 +131,7 @@ impl Signer {
         Ok(encrypted)
     }
 
-    /// Decrypts the messages to this signer. Accepts at most one from each participant.
+    /// Decrypts the messages addressed to this signer. Accepts at most one from each participant.
     pub(super) fn decrypt_messages(
         &self,
         context: &SessionContext<'_>,

@@ -1,6 +1,12 @@
-//! Carries out the server's requests. A request to use a key names the key, or the transfer that it
-//! should sign. The signer looks up in the log, which it verified itself, what was approved, and
-//! computes from that what it signs. So no request can make it sign given bytes.
+//! The [`Signer`]: startup, request dispatch, and the state shared by the request handlers.
+//!
+//! The transport passes each request from the server to [`Signer::respond`]. A request to use a key
+//! names only the key or the transfer. The signer looks up what was approved in its own verified
+//! copy of the log and derives the bytes to sign from that, so no request can make it sign bytes of
+//! the caller's choosing.
+//!
+//! The *follower* holds the log copy and the state derived from it. The *journal* is the signer's
+//! own durable record, which includes its *signing history*: what it may already have signed.
 
 mod ceremony;
 mod ceremony_rounds;
@@ -54,26 +60,27 @@ use crate::{
     snapshot,
 };
 
-/// A response quotes at most this much of the error about a malformed request.
+/// The maximum length of the parse error that is returned for a malformed request.
 const MAX_ERROR_CHARS: usize = 200;
 
-/// At its start, the signer rewrites its journal if at least this many records are no longer needed. They take 2 MB.
+/// The journal is compacted at startup if at least this many records (about 2 MB) are obsolete.
 const MIN_UNNEEDED_RECORDS: u64 = 10_000;
 
-/// The length of a session's random id.
+/// The length of a signing session's random ID.
 const SESSION_BYTES: usize = 16;
 
-/// The reason why a request was not carried out.
+/// Why a request failed.
 #[derive(Debug)]
 enum SignerRequestError {
+    /// The request is invalid or not authorized by the log.
     Refused(Refusal),
-    /// Try again later.
+    /// A transient failure. The server may retry later.
     Unavailable(String),
-    /// Stop and alert an operator. Names the signer that cheated, if that is proven.
+    /// A failure that needs an operator. Names the signer that provably cheated, if any.
     Corrupt(String, Option<SignerId>),
 }
 
-/// The messages of a round that a request contains.
+/// The session, round number and relayed messages of a [`SignerRequest::Step`].
 #[derive(Clone, Copy)]
 struct RoundMessages<'a> {
     session: &'a Bytes,
@@ -82,7 +89,7 @@ struct RoundMessages<'a> {
     encrypted: &'a [PrivateMessage],
 }
 
-/// A running signer.
+/// A running signer, shared by the transport's worker threads.
 pub struct Signer {
     identity: Identity,
     id: SignerId,
@@ -94,46 +101,59 @@ pub struct Signer {
     vault: Option<Arc<Vault>>,
     /// SHA-256 of the running executable.
     build: strongroom_domain::Digest,
-    /// The last description that the token gave.
+    /// The last description reported by the HSM.
     hsm_description: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
     signing_history: SigningHistory,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
-    /// The last problem that this process logged for an operator. It isn't logged again while it lasts.
+    /// The last problem logged for an operator, kept so that it isn't logged again while it
+    /// persists.
     last_logged_problem: Mutex<String>,
 }
 
-/// The parts with which a signer starts.
+/// The dependencies that [`Signer::open`] needs.
 pub struct SignerParts {
+    /// The signer's ID and its own keys.
     pub identity: Identity,
-    /// Encrypts the key shares.
+    /// Encrypts the key shares at rest.
     pub sealer: Sealer,
-    /// The signer's directory.
+    /// The data directory, which holds the journal, the log copy and the key shares.
     pub directory: PathBuf,
+    /// The HSM, if one is configured.
     pub hsm: Option<TimedHsm>,
+    /// The Vault client, if one is configured.
     pub vault: Option<Arc<Vault>>,
-    /// The leaf of entry 1 that the operator pinned.
+    /// The leaf hash of entry 1, as pinned by the operator.
     pub genesis: strongroom_domain::Digest,
     /// The host's clock, except in tests.
     pub clock: fn() -> Timestamp,
 }
 
+/// Why a signer couldn't start, keep running or shut down cleanly.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The journal couldn't be read or written.
     #[error(transparent)]
     Journal(#[from] JournalError),
+    /// A write to the log copy has failed.
     #[error(transparent)]
     Copy(#[from] LogCopyError),
+    /// The log couldn't be replayed or committed.
     #[error(transparent)]
     Follow(#[from] FollowError),
+    /// The signer's own executable couldn't be hashed.
     #[error(transparent)]
     Build(#[from] std::io::Error),
 }
 
 impl Signer {
-    /// Reads the journal, then this signer's copy of the log. The copy must reach the last head in the journal. If it is
-    /// shorter, it was corrupted, or replaced with an older one.
+    /// Opens the journal, then replays this signer's copy of the log.
+    ///
+    /// # Errors
+    ///
+    /// Fails if either file is unreadable or corrupt. That includes a copy that ends before the
+    /// journal's last head, which means it was damaged or replaced with an older one.
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, hsm, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
@@ -143,7 +163,7 @@ impl Signer {
         let mut signing_history = signing_history.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
         let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
-        // Removes entries that a rollback of the log gave up, if a crash prevented that before.
+        // Completes a rollback's truncation of the log copy, in case a crash interrupted it.
         if let Some(certificate) = signing_history.rolled_back() {
             rollback::finish(&copy_path, certificate, signing_history.acknowledged())?;
         }
@@ -158,7 +178,8 @@ impl Signer {
         let read_at = opened_at.max(journal.arrivals.latest);
         let snapshot = snapshot::read(&directory, &sealer, &pinned);
         let mut follower = Follower::open(&copy_path, journal, pinned, opened_at, snapshot)?;
-        // A crash may have lost the times at which the copy's last entries arrived. They count as arrived now.
+        // A crash may have lost the arrival times of the copy's last entries, so they count as
+        // arriving now.
         signing_history.read(read_at, follower.arrivals().newest());
         signing_history.record_arrivals(follower.unwritten_arrivals())?;
         // Nothing more can be signed for transfers that have ended.
@@ -184,12 +205,13 @@ impl Signer {
         })
     }
 
-    /// Carries out a request. Request and response are JSON.
+    /// Handles one JSON-encoded [`SignerRequest`] and returns the JSON-encoded [`SignerResponse`].
+    /// Failures are reported in the response.
     pub fn respond(&self, body: &[u8]) -> Vec<u8> {
         let response = match serde_json::from_slice::<SignerRequest>(body) {
             Ok(request) => self.carry_out(request),
             Err(error) => {
-                // The error quotes the request, so only a part of it is returned.
+                // The error quotes the untrusted request, so escape and truncate it.
                 let excerpt: String =
                     error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
                 let reason = format!("not a request: {excerpt}");
@@ -199,6 +221,7 @@ impl Signer {
         serde_json::to_vec(&response).unwrap_or_default()
     }
 
+    /// Dispatches a request to its handler, and logs and converts any error.
     pub(crate) fn carry_out(&self, request: SignerRequest) -> SignerResponse {
         let result = match request {
             SignerRequest::Status => Ok(self.status(self.report())),
@@ -230,11 +253,11 @@ impl Signer {
                 SignerResponse::Refused(refusal)
             }
             Err(SignerRequestError::Unavailable(reason)) => {
-                tracing::warn!(%reason, "can't carry out a request now");
+                tracing::warn!(%reason, "a request failed temporarily");
                 SignerResponse::Unavailable { reason }
             }
             Err(SignerRequestError::Corrupt(reason, culprit)) => {
-                // The server repeats its request every few seconds, so the same problem is logged only once.
+                // The server retries every few seconds, so log each problem only once.
                 let mut last_problem =
                     self.last_logged_problem.lock().unwrap_or_else(PoisonError::into_inner);
                 if *last_problem != reason {
@@ -246,7 +269,7 @@ impl Signer {
         }
     }
 
-    /// Does this signer's part of a round of a ceremony, a proof or a signing session.
+    /// Dispatches one round of a ceremony, a proof or a signing session.
     fn step(
         &self,
         work: SessionPurpose,
@@ -285,7 +308,8 @@ impl Signer {
         }
     }
 
-    /// Verifies new entries of the log, and forgets the transfers that ended in them.
+    /// Verifies and applies new log entries, and evicts the in-memory state of the transfers that
+    /// they end.
     fn extend(
         &self,
         entries: &[LogEntry],
@@ -294,14 +318,16 @@ impl Signer {
         let mut follower = self.follower_mut();
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);
-        // The follower is still locked, so no other request can write the new head to the journal without this time.
+        // The follower is still locked, so no other request can journal the new head without this
+        // time.
         self.signing_history.read(read_at, follower.arrivals().newest());
         if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
             self.signing_history.keep_signed_head(signed_head);
         }
         let arrivals = follower.unwritten_arrivals();
         drop(follower);
-        // If an entry is invalid, those before it were still applied, so their times are recorded first.
+        // Even if an entry was invalid, those before it were applied, so record their arrivals
+        // first.
         self.signing_history.record_arrivals(arrivals)?;
         let ended = extended?;
         self.sessions().forget(&ended);
@@ -317,8 +343,8 @@ impl Signer {
         (self.clock)()
     }
 
-    /// Checks that a key share could be encrypted now. A round that uses up secrets calls this first, because they
-    /// would be lost if the share couldn't be stored.
+    /// Checks that a key share could be encrypted right now. Call it before a round consumes its
+    /// secrets, which would be lost if the resulting share couldn't be stored.
     fn require_encryption(&self) -> Result<(), SignerRequestError> {
         let sealed = self.sealer.seal("strongroom/probe", b"");
         sealed.map(drop).map_err(unavailable)
@@ -326,7 +352,8 @@ impl Signer {
 
     fn follower(&self) -> RwLockReadGuard<'_, Follower> {
         self.follower.read().unwrap_or_else(|_poisoned| {
-            // Another thread panicked while it changed the follower. `follower_mut` stops it for good.
+            // Another thread panicked while mutating the follower. `follower_mut` halts it
+            // permanently.
             drop(self.follower_mut());
             self.follower.read().unwrap_or_else(PoisonError::into_inner)
         })
@@ -336,24 +363,24 @@ impl Signer {
         self.follower.write().unwrap_or_else(|poisoned| {
             // After a panic, the state may be incomplete, and the last entry may not have been checked.
             let mut follower = poisoned.into_inner();
-            follower.stop("it panicked while it applied an entry");
+            follower.stop("it panicked while applying an entry");
             follower
         })
     }
 
-    /// Fails if a write to the journal or to the copy of the log has failed. Then the process must end,
-    /// because only a new start finds out what is on disk. Call it after each request.
+    /// Fails if a write to the journal or the log copy has failed. Call it after each request.
+    ///
+    /// On failure the process must exit, because only a restart can determine what is on disk.
     pub fn check_writable(&self) -> Result<(), StartError> {
         self.signing_history.check_writable()?;
-        // No response waits for a request that is changing the follower, because that request's caller checks, too.
+        // Don't delay the response for a request that holds the write lock: its caller checks too.
         if let Ok(follower) = self.follower.try_read() {
             follower.check_writable()?;
         }
         Ok(())
     }
 
-    /// Writes the last verified entries to disk before the process ends, and a snapshot if there are
-    /// many new ones.
+    /// Flushes the verified entries before shutdown, and writes a snapshot if one is due.
     pub fn close(&self) -> Result<(), StartError> {
         let mut follower = self.follower_mut();
         let head = follower.commit()?;
@@ -373,12 +400,12 @@ fn unavailable(reason: impl Display) -> SignerRequestError {
     SignerRequestError::Unavailable(reason.to_string())
 }
 
-/// A fault that is proven against nobody.
+/// Returns a corruption error that blames no signer.
 fn corrupt(reason: impl Display) -> SignerRequestError {
     SignerRequestError::Corrupt(reason.to_string(), None)
 }
 
-/// Each signature is verified before it is returned.
+/// Returns the error for a signature that fails the signer's own verification before release.
 fn invalid_signature(error: impl Display) -> SignerRequestError {
     corrupt(format!("this signer's own signature is invalid: {error}"))
 }
@@ -387,11 +414,13 @@ fn raw_signature(signature: &Bytes) -> Result<[u8; 64], SignerRequestError> {
     signature.array().ok_or_else(|| invalid_signature("it doesn't have 64 bytes"))
 }
 
+/// Looks up a key. An unknown key is reported as this signer's log being behind.
 fn logged_key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
     let reason = "this signer's log doesn't contain that key";
     state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
 }
 
+/// Looks up a transfer. An unknown transfer is reported as this signer's log being behind.
 fn logged_transfer(state: &State, transfer: TransferId) -> Result<&Transfer, Refusal> {
     let reason = "this signer's log doesn't contain that transfer";
     state.transfers.get(&transfer).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
@@ -423,7 +452,7 @@ impl From<ShareError> for SignerRequestError {
     fn from(error: ShareError) -> Self {
         let reason = format!("can't use this signer's key share: {error}");
         match error {
-            // If the key is unavailable, the share can be opened later.
+            // The key-encryption key is temporarily unavailable, so a retry may succeed.
             ShareError::Seal(seal) if seal.is_unavailable() => Self::Unavailable(reason),
             ShareError::Unsupported(_) => Refusal::new(ErrorCode::SignerProtocol, reason).into(),
             ShareError::Seal(_) | ShareError::Malformed { .. } => Self::Corrupt(reason, None),
@@ -433,7 +462,7 @@ impl From<ShareError> for SignerRequestError {
 
 impl From<JournalError> for SignerRequestError {
     fn from(error: JournalError) -> Self {
-        // Nothing was signed, but this process can't write its journal any more.
+        // Nothing was signed, but this process can no longer write its journal.
         Self::Unavailable(error.to_string())
     }
 }

@@ -1,7 +1,9 @@
-//! Each cosigner of a multisig wallet has a whole key of its own, in a token or in an encrypted
-//! file. The wallet's descriptor lists the cosigners' public keys in a fixed order, and its
-//! addresses follow from it. Here a signer creates its key, confirms that the descriptor contains
-//! it, and signs.
+//! Handlers for a signer that is a cosigner of a multisig wallet: generating its key, confirming
+//! the descriptor, and signing.
+//!
+//! Each cosigner holds a complete key of its own, in an HSM or as a seed in an encrypted file. The
+//! wallet's descriptor lists the cosigners' public keys in a fixed order and determines its
+//! addresses. A cosigner's *place* is its zero-based index in that list.
 
 use strongroom_chains::{
     DevicePublicKey, Sender,
@@ -26,14 +28,15 @@ use super::{
 };
 use crate::{check::CheckedAttempt, cosigner::Cosigner, evidence::RequiredPositions};
 
-/// A cosigner's key never changes, so the epoch in the name of its file stays the same.
+/// The epoch in a seed file's name. It is constant, because a cosigner's key is never refreshed.
 const SEED_EPOCH: u32 = 1;
 
-/// The derivation path of a signer's account for a key (BIP 48). An offline signer has one seed for
-/// all its keys. The coin type doesn't matter, but other wallet software expects one.
+/// Returns the BIP 48 account path for a key. Each key has its own account, because an air-gapped
+/// signer derives all its keys from one seed. The coin type is irrelevant, but other wallet
+/// software expects one.
 fn account_path(key: KeyId, script_type: ScriptType) -> String {
     let number = key.account();
-    // BIP 48 ends the path with a number for the type of script.
+    // The last level of a BIP 48 path is the script type.
     let script = match script_type {
         ScriptType::P2wsh => 2,
         ScriptType::P2tr => 3,
@@ -48,7 +51,7 @@ enum OwnKey {
 }
 
 impl Signer {
-    /// Whether the key is a multisig key whose ceremony isn't finished.
+    /// Returns whether `key` is a multisig key whose ceremony is in progress.
     pub(super) fn is_multisig(&self, key: KeyId) -> bool {
         let follower = self.follower();
         let audited = follower.audited();
@@ -57,8 +60,8 @@ impl Signer {
         script_type(ceremony.plan.protocol).is_some()
     }
 
-    /// Does this signer's part of a multisig key's ceremony. In round 1 it publishes its own key,
-    /// in round 2 it confirms the descriptor.
+    /// Runs one round of a multisig ceremony: round 1 publishes this signer's public key, and round
+    /// 2 confirms the descriptor.
     pub(super) fn multisig_round(
         &self,
         key: KeyId,
@@ -88,6 +91,8 @@ impl Signer {
         }
     }
 
+    /// Builds the descriptor from the keys in the log, and confirms it if it contains this signer's
+    /// key.
     fn confirm_descriptor(
         &self,
         key: KeyId,
@@ -104,9 +109,10 @@ impl Signer {
             CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
         let cosigner_set = cosigner_set
             .map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
-        // A new seed would differ from the published key.
+        // Without this check, `own_expression` would create a new seed that doesn't match the
+        // published key.
         if !self.uses_hsm(key, script_type) && !self.has_seed(key) {
-            let reason = "this signer published a key in its token, but no token is configured";
+            let reason = "this signer published a key from its HSM, but no HSM is configured";
             return Err(unavailable(reason));
         }
         let own_key = self.own_expression(key, script_type)?;
@@ -115,15 +121,16 @@ impl Signer {
             .get(&self.id)
             .and_then(|index| cosigner_set.descriptor.keys().get(*index));
         if logged != Some(&own_key) {
-            let reason = "the log contains another key than this signer published";
+            let reason = "the key in the log differs from the one that this signer published";
             return Err(corrupt(reason));
         }
         let descriptor = cosigner_set.descriptor.to_string().into_bytes();
         self.confirm_key(key, Bytes::default(), Bytes(descriptor))
     }
 
-    /// Returns this signer's key for the descriptor, and creates it at the first call. It is in the
-    /// token if there is one and the script uses ECDSA, or else in an encrypted file.
+    /// Returns this signer's key expression for the descriptor, creating the key on first use. The
+    /// key lives in the HSM if there is one and the script uses ECDSA, and otherwise in an
+    /// encrypted file.
     fn own_expression(
         &self,
         key: KeyId,
@@ -132,7 +139,7 @@ impl Signer {
         if self.uses_hsm(key, script_type) {
             let hsm_key = self.generate_in_hsm(key, KeyKind::Secp256k1)?;
             let point = hex::encode(hsm_key.public.to_bytes().as_slice());
-            return point.parse().map_err(|_| corrupt("the token's key is not a point"));
+            return point.parse().map_err(|_| corrupt("the HSM's public key is not a valid point"));
         }
         let name = self.share_name(key, SEED_EPOCH);
         let offline_seed = self.identity.seed();
@@ -140,8 +147,8 @@ impl Signer {
         cosigner.expression(&account_path(key, script_type)).map_err(corrupt)
     }
 
-    /// Whether this signer's key is in its token. A key in a file stays there, even if a token is
-    /// configured later.
+    /// Returns whether this signer's key belongs in its HSM. A key in a file stays there, even if
+    /// an HSM is configured later.
     fn uses_hsm(&self, key: KeyId, script_type: ScriptType) -> bool {
         script_type == ScriptType::P2wsh && self.hsm.is_some() && !self.has_seed(key)
     }
@@ -150,7 +157,7 @@ impl Signer {
         self.share_name(key, SEED_EPOCH).path(&self.directory).exists()
     }
 
-    /// This signer's place in the descriptor, and its key.
+    /// Returns this signer's place in the descriptor, and its key.
     fn own_key(
         &self,
         key: KeyId,
@@ -167,7 +174,7 @@ impl Signer {
             Some(KeyExpression::Extended { .. }) => {
                 let directory = &self.directory;
                 let name = self.share_name(key, SEED_EPOCH);
-                // A host that was made again from its seed words has no file yet.
+                // A host that was restored from its mnemonic has no seed file yet.
                 let cosigner = match self.identity.seed() {
                     Some(seed) => {
                         Cosigner::create_or_load(&self.sealer, directory, name, Some(seed))?
@@ -180,10 +187,10 @@ impl Signer {
         }
     }
 
-    /// Checks that this signer can use its key now.
+    /// Checks that this signer can currently use its cosigner key.
     pub(super) fn probe_cosigner(&self, active: &ActiveKey) -> Result<(), SignerRequestError> {
         let key = active.plan.key;
-        // For a key in a file, it is enough that `own_key` opens it.
+        // For a key in a file, it suffices that `own_key` can decrypt it.
         if let (_, OwnKey::Hsm(hsm_key)) =
             self.own_key(key, &CosignerSet::from_key(active).map_err(corrupt)?)?
         {
@@ -192,7 +199,7 @@ impl Signer {
         Ok(())
     }
 
-    /// Signs an attempt that is recorded in the signing history.
+    /// Signs an attempt, which the caller must already have recorded in the signing history.
     pub(super) fn cosign_payment(
         &self,
         checked: &CheckedAttempt,
@@ -234,7 +241,7 @@ impl Signer {
         Ok(SignerResponse::Signatures { signatures: signatures.collect() })
     }
 
-    /// This signer's signature of a text, which its wallet signs as a message (BIP 322).
+    /// Returns this cosigner's signature of `text` as a BIP 322 message from the wallet.
     pub(super) fn cosign_message(
         &self,
         sender: Sender<'_>,
@@ -243,7 +250,7 @@ impl Signer {
         self.sign_multisig(sender.key, &UnsignedTx::for_message(sender, text).map_err(corrupt)?)
     }
 
-    /// This signer's part of a proof of possession.
+    /// Returns this cosigner's signature for a proof of possession.
     pub(super) fn prove_as_cosigner(
         &self,
         active: &ActiveKey,
@@ -265,10 +272,10 @@ impl Signer {
     }
 }
 
-/// Whether the log has this cosigner's signatures of the current transaction.
+/// Returns whether the log contains this cosigner's signatures for the current attempt.
 pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
     let cosigner_set = CosignerSet::from_key(key).ok();
-    // The descriptor counts cosigners from 0, and the log from 1.
+    // The descriptor numbers cosigners from 0, but the log numbers them from 1.
     let place =
         cosigner_set.and_then(|cosigner_set| cosigner_set.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());

@@ -1,6 +1,9 @@
-//! A signing session with this signer, if it is offline. It looks up in its own log what the server would request,
-//! and carries that out with the same checks as a signer with a network. Custodians see each
-//! payment, and can refuse it.
+//! Runs an offline signing session on an air-gapped signer.
+//!
+//! With no server to send requests, the signer derives the pending ones from its own copy of the
+//! log and handles them with the same checks as a connected signer. The *custodians*, the users who
+//! unlocked the signer, review each payment and may refuse it. After a refusal the signer
+//! *abstains*: it promises never to sign that payment, which lets the transfer end.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -30,20 +33,24 @@ use crate::{
     signing_history::FinishedOfflineSession,
 };
 
-/// Who unlocked the signer.
+/// Who unlocked the signer for an offline session, and the seal that they reported.
 pub struct SessionAttendees {
+    /// The key custodians who are present.
     pub custodians: BTreeSet<UserId>,
-    /// The number on the sealed bag with the seed words.
+    /// The serial number of the tamper-evident bag that holds the mnemonic.
     pub seal: Label,
 }
 
+/// Why an offline session couldn't be run.
 #[derive(Debug, Error)]
 pub enum OfflineSessionError {
+    /// A precondition failed, such as a check of the custodians, the clock or the log.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The signer can't work now, or its data is corrupt.
+    /// The signer is temporarily unavailable, or its data is corrupt.
     #[error("{0}")]
     Unable(String),
+    /// Reading from or writing to the terminal failed.
     #[error("the console can't be used: {0}")]
     Console(#[from] io::Error),
 }
@@ -59,42 +66,45 @@ impl From<SignerRequestError> for OfflineSessionError {
     }
 }
 
-/// What the custodians say to a payment.
+/// The outcome of presenting a payment to the custodians.
 enum Decision {
+    /// The custodians confirmed the payment.
     Sign,
-    /// The response is known without the key.
+    /// Respond with this refusal, without using the key.
     Respond(Refusal),
-    /// No response is given, so the next offline session asks again.
+    /// Give no response, so that the next offline session presents the payment again.
     Leave,
 }
 
 impl Signer {
-    /// The number of the last entry that was verified.
+    /// Returns the position of the last verified entry.
     pub fn position(&self) -> u64 {
         self.follower().head().position.get()
     }
 
-    /// The number of entries and the root of the tree, which custodians compare with a witness.
+    /// Returns the log's size and Merkle root, which custodians compare with a witness's.
     pub fn tree(&self) -> TreeHead {
         self.follower().roots().head()
     }
 
-    /// Looks something up in the log that this signer verified.
+    /// Runs `read` on the verified state. Fails if the log follower has halted.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, OfflineSessionError> {
         Ok(read(self.follower().audited().map_err(SignerRequestError::from)?.state()))
     }
 
-    /// Describes what has changed since the last offline session, and what is frozen. An offline session that
-    /// nobody finished doesn't count, so the next one shows its changes again.
+    /// Describes what has changed since the last completed offline session, and what is frozen. An
+    /// aborted session doesn't count, so the next one shows the same changes again.
     pub fn changes(&self) -> Result<Vec<String>, OfflineSessionError> {
         let last = self.signing_history.last_offline_session();
         let before = last.map(|offline_session| offline_session.rules).unwrap_or_default();
         self.read(|state| changes(&before, state))
     }
 
-    /// Does everything that the log asks of this signer, and returns its signed responses. They are in
-    /// the journal first, so an older copy of the disk is noticed. If they get lost, the next offline session
-    /// gives the same signatures again.
+    /// Handles every request that is pending for this signer, and returns the signed responses.
+    ///
+    /// The session is recorded in the journal before this returns, so that a stale copy of the disk
+    /// can be detected later. If the responses are lost, the next session produces the same
+    /// signatures again.
     pub fn run_offline_session(
         &self,
         attendees: SessionAttendees,
@@ -112,12 +122,13 @@ impl Signer {
                 (&request, &response)
                 && refusal.code == ErrorCode::CustodianRefused
             {
-                // Otherwise the transfer could only end after another offline session.
+                // Abstain right away; otherwise ending the transfer would take another offline
+                // session.
                 requests.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
             responses.push((request, response));
         }
-        // The entries must be on disk before the signed offline session names the last of them.
+        // The entries must be durable before the signed session refers to their head.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
         let log =
             self.read(|state| state.governance.in_force().map(|governance| governance.log))??;
@@ -146,19 +157,20 @@ impl Signer {
         Ok(completed_session)
     }
 
-    /// Checks who unlocked the signer, its clock, how old its log is, and that its disk is not an
-    /// older copy. Returns the offline session's number.
+    /// Checks the custodians, the clock, the freshness of the log, and that the disk isn't a stale
+    /// copy. Returns the new session's number.
     fn next_offline_session(
         &self,
         custodians: &BTreeSet<UserId>,
     ) -> Result<u32, SignerRequestError> {
         let now = self.now();
         let before = self.signing_history.last_offline_session();
-        // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
-        // never recent by such a date, so no offline session was finished with it.
+        // Compare only with the last session: other times in the journal may stem from a mistyped
+        // date. No session can complete with such a date, because the cosignatures wouldn't be
+        // recent.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
             let reason =
-                format!("it can't be {now}, because the last offline session was at {}", before.at);
+                format!("the clock reads {now}, but the last offline session was later, at {}", before.at);
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
@@ -185,16 +197,17 @@ impl Signer {
             );
             return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
-        // Every checkpoint has entry 1, and an overlap of 1 means more than half of the witnesses. So
-        // this only requires that so many cosigned any checkpoint recently.
+        // Every checkpoint covers entry 1, and an overlap of 1 means a majority. So this only
+        // requires that a majority of witnesses recently cosigned some checkpoint.
         follower.require_recently_cosigned(1, 1, now)?;
         let recorded_number = recorded.map(|offline_session| offline_session.number);
         let own_number = before.map(|offline_session| offline_session.number);
         Ok(recorded_number.max(own_number).unwrap_or_default().saturating_add(1))
     }
 
-    /// Whether this disk knows all that the signer may have signed since then. The disk of an offline
-    /// signer that was made again, or an older copy, lacks earlier offline sessions.
+    /// Returns whether the journal covers everything that this signer may have signed since
+    /// `since`. An air-gapped signer that was restored from its mnemonic or a stale disk lacks some
+    /// offline sessions.
     pub(super) fn remembers(&self, state: &State, since: Option<Timestamp>) -> bool {
         let last = state.signers.get(&self.id).and_then(|signer| signer.offline_session.as_ref());
         last.is_none_or(|offline_session| {
@@ -205,8 +218,8 @@ impl Signer {
             .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
-    /// Carries out one request, and asks the custodians before a payment. Returns `None` if it is left
-    /// for another offline session.
+    /// Handles one request, prompting the custodians first if it is a payment. Returns `None` if
+    /// the request is deferred to a later session.
     fn carry_out_with_custodians(
         &self,
         request: &SignerRequest,
@@ -222,12 +235,13 @@ impl Signer {
         }
         let response = self.carry_out(request.clone());
         screen.say(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
-        // It can be tried again today, for example once the HSM is connected.
+        // Omit transient failures, so that the request can be retried right away, for example once
+        // the HSM is connected.
         Ok(Some(response)
             .filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
     }
 
-    /// Shows a payment to the custodians, and asks them whether to sign it.
+    /// Displays a payment and, if it passes all checks, prompts the custodians for a decision.
     fn ask_custodians(
         &self,
         transfer: TransferId,
@@ -269,10 +283,10 @@ impl Signer {
     }
 }
 
-/// Custodians' reasons are short, because the log keeps them.
+/// The maximum length of a custodian's refusal reason, which is stored in the log.
 const MAX_REASON_BYTES: usize = 200;
 
-/// Lists whom a batch pays.
+/// Lists a batch's withdrawals, one per line.
 fn describe_batch(state: &State, batch: &TransferRequest) -> String {
     let line = |withdrawal: &BatchWithdrawal| {
         let amount = state.tokens().quantity(withdrawal.amount, batch.intent.asset);
@@ -284,14 +298,15 @@ fn describe_batch(state: &State, batch: &TransferRequest) -> String {
     batch.withdrawals().iter().map(line).collect()
 }
 
-/// Returns the request that users have approved. For the grant of an allowance, that is its call.
+/// Returns the request that users approved. For an allowance grant, that is the contract call that
+/// needs the allowance.
 fn approved_request<'a>(state: &'a State, attempts: &'a Attempts) -> &'a TransferRequest {
     let call = granted_call(state, &attempts.request)
         .and_then(|call| state.transfers.get(&call)?.request());
     call.unwrap_or(&attempts.request)
 }
 
-/// Describes the grant or the revocation of an allowance. `None` for other transfers.
+/// Describes the grant or revocation of an allowance. Returns `None` for other transfers.
 fn describe_allowance(request: &TransferRequest) -> Option<String> {
     let intent = &request.intent;
     Some(format!(
@@ -306,8 +321,8 @@ fn describe_allowance(request: &TransferRequest) -> Option<String> {
     ))
 }
 
-/// Describes a payment in the words that its approvers read. Returns what custodians type to let it
-/// be signed: what leaves the wallet.
+/// Returns a payment's description, in the wording that its approvers saw, and the confirmation
+/// that custodians must type to sign it: the amount that leaves the wallet.
 fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let request = approved_request(state, attempts);
     let intent = &request.intent;
@@ -319,7 +334,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let votes = proposal.and_then(|proposal| proposal.votes());
     let (about, approvers) = votes.map_or_else(
         || {
-            // A key can get an offline participant while one of its batches is under way.
+            // A key can gain an air-gapped participant while one of its batches is in flight.
             if request.is_batch() {
                 return (describe_batch(state, request), "the quorum of each".to_owned());
             }
@@ -356,7 +371,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     (text, tokens.brief(spent.unwrap_or(intent.amount), intent.asset))
 }
 
-/// Refuses if a custodian has approved the payment, because other users must let it be signed.
+/// Enforces separation of duties: returns a refusal if any of the custodians approved the payment.
 fn refuse_approvers(
     state: &State,
     attempts: &Attempts,

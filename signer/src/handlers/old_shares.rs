@@ -1,6 +1,8 @@
-//! Destroys the shares of earlier epochs, because enough shares of the same epoch could still sign.
-//! The server's word is not enough for this: witnesses must have cosigned the entry by which they
-//! are no longer needed.
+//! Destroys key shares that a refresh or reshare has superseded.
+//!
+//! Each generation of a key's shares is an *epoch*, and a threshold of shares from an old epoch
+//! could still sign. The cleanup runs whenever the signer accepts a checkpoint. It doesn't trust
+//! the server alone: witnesses must have cosigned the entry that makes the shares obsolete.
 
 use std::{collections::BTreeSet, fs, io::Write as _, path::Path};
 
@@ -12,31 +14,32 @@ use strongroom_domain::{
 use super::{Signer, restoring::is_restored_to};
 use crate::follower::Follower;
 
-/// The epochs of shares that this signer should not have any more.
+/// Returns the epochs whose shares this signer should no longer hold.
 fn unneeded_epochs(active: &ActiveKey, is_participant: bool, is_proven: bool) -> BTreeSet<u32> {
     let next = active.change.as_ref().map(|change| change.epoch);
     let epochs = (1..=active.epochs_asked).filter(|epoch| Some(*epoch) != next);
-    // Previous shares stay until the new ones have proven that they can sign. They are not used,
-    // but a quorum may want to return to them.
+    // Previous shares are kept until the new ones have a proof of possession. They aren't used, but
+    // a quorum may decide to revert to them.
     let is_replaced =
         |epoch: &u32| *epoch != active.epoch && (is_proven || !active.former.contains_key(epoch));
     epochs.filter(|epoch| !is_participant || is_replaced(epoch)).collect()
 }
 
 impl Signer {
-    /// Destroys this signer's old shares of all keys. If it fails, the next checkpoint tries again.
+    /// Destroys this signer's obsolete shares of all keys. Failures are retried at the next
+    /// checkpoint.
     pub(super) fn destroy_old_shares(&self, follower: &Follower) {
         let Ok(audited) = follower.audited() else { return };
         for (key, logged_key) in &audited.state().keys {
             let Ok(active) = logged_key.existing() else { continue };
-            // Nobody has asked for a change yet, so there are only the first shares.
+            // No share change was ever requested, so only the initial shares exist.
             if active.epochs_asked < 2 {
                 continue;
             }
             let evidence = follower.evidence();
             let overlap = audited.state().overlap(*key);
             let is_cosigned = |position| follower.require_cosigned(position, overlap).is_ok();
-            // If witnesses cosigned the last change, they cosigned all earlier ones too.
+            // A cosignature that covers the last change covers all earlier ones too.
             if !evidence.last_share_change(*key).is_some_and(is_cosigned) {
                 continue;
             }
@@ -60,8 +63,8 @@ impl Signer {
     }
 }
 
-/// Overwrites and removes a file. A disk may keep the old blocks, but they are encrypted.
-/// Returns `false` if there is no such file.
+/// Overwrites and removes a file, returning `false` if it doesn't exist. The disk may retain the
+/// old blocks, but they are encrypted.
 fn destroy(path: &Path) -> std::io::Result<bool> {
     let length = match fs::metadata(path) {
         Ok(metadata) => metadata.len(),

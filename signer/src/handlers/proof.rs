@@ -1,7 +1,9 @@
-//! Proofs that this signer helps to make: that a key can sign, once for each epoch of its shares, and
-//! that it controls its wallet, in each proof of reserves. The signed text comes from this signer's
-//! own log. Quarantined and retired keys sign no proofs, and nothing is signed again that the log has
-//! a signature for.
+//! Signs proofs of possession and proofs of reserves.
+//!
+//! A proof of possession shows that a key can sign, once per *epoch* (generation of its shares). In
+//! a proof of reserves, a key shows that it controls its wallet. The signer builds the signed text
+//! from its own copy of the log. Quarantined and retired keys sign no proofs, and a proof whose
+//! signature is already in the log is never signed again.
 
 use strongroom_chains::{
     Sender, TransactionError,
@@ -20,7 +22,7 @@ use super::{
 use crate::evidence::RequiredPositions;
 
 impl Signer {
-    /// Does this signer's part of a round of a proof of possession, if the log shows that these shares need
+    /// Runs one round of a proof of possession, if the log shows that the shares of `epoch` need
     /// one.
     pub(super) fn prove_key(
         &self,
@@ -62,9 +64,10 @@ impl Signer {
         }
     }
 
-    /// Does this signer's part of a round in which a wallet's key signs for the open proof of
-    /// reserves, whose number is `epoch`. The key signs a message in the form of its network, which is
-    /// never a transaction.
+    /// Runs one round in which a wallet's key signs for the open proof of reserves.
+    ///
+    /// Here `epoch` is the number of that proof, not a share epoch. The key signs in its network's
+    /// message-signing format, which can never be a transaction.
     pub(super) fn prove_wallet(
         &self,
         key: KeyId,
@@ -111,8 +114,10 @@ impl Signer {
         }
     }
 
-    /// Looks up in the log a key and what it must sign. `position` returns the entry that the proof
-    /// relies on.
+    /// Returns an active key of this signer, and the message that `write_message` builds for it.
+    ///
+    /// `position` looks up the entry that the proof depends on, which witnesses must have cosigned
+    /// recently.
     fn key_to_prove<T>(
         &self,
         key: KeyId,
@@ -120,7 +125,7 @@ impl Signer {
         write_message: impl FnOnce(&State, &ActiveKey) -> Result<T, Refusal>,
     ) -> Result<(ActiveKey, T), SignerRequestError> {
         let mut follower = self.follower_mut();
-        // Written to disk first, so that the log can't differ after a crash.
+        // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;

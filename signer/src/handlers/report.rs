@@ -1,4 +1,5 @@
-//! Says which build and HSM this signer runs.
+//! The signed build report in a status response: which build and HSM this signer runs, with a
+//! remote attestation quote if it runs in an enclave.
 
 use std::sync::PoisonError;
 
@@ -11,8 +12,11 @@ use strongroom_domain::{
 use super::Signer;
 
 impl Signer {
-    /// Never calls the HSM, so that a signer whose HSM hangs still responds. While the HSM is away, its last description
-    /// counts. Otherwise each outage would write two entries to the log.
+    /// Returns this signer's build hash and HSM description.
+    ///
+    /// Never calls the HSM, so that the signer still responds when the HSM hangs. While the HSM is
+    /// unavailable, its last description is reported; otherwise every outage would add two entries
+    /// to the log.
     pub(super) fn running(&self) -> SignerBuild {
         let mut last = self.hsm_description.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(description) = self.hsm.as_ref().and_then(|hsm| hsm.description()) {
@@ -21,8 +25,11 @@ impl Signer {
         SignerBuild { build: self.build, hsm: last.clone() }
     }
 
-    /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its
-    /// enclave gives no proof: the signer stays a witness, and the server raises an alert and asks again.
+    /// Returns a signed report of what this signer currently runs.
+    ///
+    /// Returns `None` until the signer has read the genesis entry, which contains the log's ID.
+    /// Also returns `None` while its enclave can't produce a quote: the signer keeps acting as a
+    /// witness, and the server raises an alert and retries.
     pub(super) fn report(&self) -> Option<Box<BuildReport>> {
         let log = self.followed_log()?;
         let running = self.running();

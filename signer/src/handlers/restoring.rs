@@ -1,5 +1,8 @@
-//! Restoring a share from officers' shards. Until a change has given all participants new shares, this
-//! signer doesn't sign with it, because it may have forgotten its abstentions with its disk.
+//! Guards for a signer whose key share is being restored from backup shards.
+//!
+//! A restored share must not sign until a *share change* (a refresh or reshare) has given all
+//! participants new shares. Along with its disk, the signer may have lost its *abstentions*: its
+//! promises never to sign certain transfers.
 
 use strongroom_domain::{SignerId, key::ActiveKey};
 use strongroom_secrets::Secret;
@@ -7,8 +10,8 @@ use strongroom_secrets::Secret;
 use super::{Signer, SignerRequestError, unavailable};
 use crate::shares::{ShareError, ShareName};
 
-/// Whether a quorum has decided to restore the current share to this signer. It holds the key after
-/// that change.
+/// Returns whether the pending share change restores `signer`'s share from a backup, that is,
+/// whether it joins without helpers. It is a participant once that change completes.
 pub(super) fn is_restored_to(active: &ActiveKey, signer: SignerId) -> bool {
     active.change.as_ref().is_some_and(|change| {
         let joining = change.request.joining;
@@ -16,7 +19,8 @@ pub(super) fn is_restored_to(active: &ActiveKey, signer: SignerId) -> bool {
     })
 }
 
-/// Refuses even if the share is still there, because the disk may be an older image.
+/// Fails while an approved restore of `signer`'s share is pending. This applies even if the share
+/// is still on disk, because the disk may be an older image.
 pub(super) fn require_not_restoring(
     active: &ActiveKey,
     signer: SignerId,
@@ -31,7 +35,7 @@ pub(super) fn require_not_restoring(
 }
 
 impl Signer {
-    /// The restored scalar with which this signer joins the change.
+    /// Loads the restored scalar with which this signer joins the share change.
     pub(super) fn restored_scalar(&self, active: &ActiveKey) -> Result<Secret, SignerRequestError> {
         let name = self.share_name(active.plan.key, active.epoch);
         if !name.path(&self.directory).exists() {
@@ -42,7 +46,8 @@ impl Signer {
         Ok(name.load_scalar(&self.sealer, &self.directory, active.plan.protocol)?)
     }
 
-    /// Explains why a share can't be opened. The file may contain only a restored scalar.
+    /// Converts a failure to load a share, with a specific message if the file holds only a
+    /// restored scalar.
     pub(super) fn explain_unopened(
         &self,
         name: ShareName,

@@ -1,6 +1,12 @@
-//! Signs attempts. An attempt is first checked, then recorded in the signing history on disk, and only then
-//! signed, so that a crash can't make the signer forget what it may have signed. Signatures are
-//! verified before they are returned.
+//! Authorizes and signs transfer attempts, and handles abstentions.
+//!
+//! An *attempt* is one candidate transaction of a transfer. The signer checks it, records it
+//! durably in its signing history, and only then signs, so a crash can't erase the record of a
+//! possible signature. Signatures are verified before they are returned. MPC keys share the checks
+//! here but sign in `signing_sessions.rs`.
+//!
+//! An *abstention* is a signed promise never to sign a transfer's payment. An entry's *arrival* is
+//! the time by which this signer knows it existed ([`crate::arrivals`]).
 
 use std::sync::RwLockWriteGuard;
 
@@ -24,8 +30,8 @@ use crate::{
 };
 
 impl Signer {
-    /// Checks an attempt, and records on disk that it may have been signed. `is_expected`
-    /// tells whether the caller can sign with a key of this protocol.
+    /// Checks an attempt and durably records that it may have been signed. `is_expected` returns
+    /// whether the caller can sign with a key of the given protocol.
     pub(super) fn record_signing(
         &self,
         transfer: TransferId,
@@ -34,8 +40,8 @@ impl Signer {
     ) -> Result<CheckedAttempt, SignerRequestError> {
         let mut follower = self.follower_mut();
         let head = follower.commit()?;
-        // The log stays locked until the attempt is noted, so that it can't change between the
-        // check and the note.
+        // Keep the follower locked until the attempt is recorded in memory, so that the log can't
+        // change after the check.
         let follower = RwLockWriteGuard::downgrade(follower);
         let checked = self.check_attempt(&follower, transfer, attempt)?;
         if !is_expected(checked.active.plan.protocol) {
@@ -53,7 +59,7 @@ impl Signer {
     }
 
     /// Checks an attempt against the log, the policy and this signer's own clock, and returns what
-    /// must be signed.
+    /// to sign.
     pub(super) fn check_attempt(
         &self,
         follower: &Follower,
@@ -70,7 +76,7 @@ impl Signer {
         } else {
             audited.authorized(transfer, attempt, now)?
         };
-        // Otherwise the server could hide newer entries from this signer, such as a freeze.
+        // Without recent cosignatures, the server could withhold newer entries, such as a freeze.
         let position = follower.evidence().for_transfer(transfer);
         follower.require_recently_cosigned(
             position,
@@ -78,7 +84,7 @@ impl Signer {
             now,
         )?;
         let cancels = authorized.attempts().returns == Some(ReturnPurpose::Cancellation);
-        // The policy doesn't apply to a cancellation, because it pays nobody.
+        // The policy doesn't apply to a cancellation, because it has no external recipient.
         let skips_limits = was_in_time || cancels;
         let require_in_time = |intent: &Intent, delay_s: u64, skips_limits: bool| {
             let own_delay_s = if skips_limits {
@@ -86,11 +92,11 @@ impl Signer {
             } else {
                 require_own_time_limits(follower, audited, intent, now)?
             };
-            // The server dates the entries, so time locks also count from their arrival here.
+            // The server timestamps the entries, so time locks also count from their arrival here.
             follower.arrivals().require_waited(intent.transfer, delay_s.max(own_delay_s), now)
         };
-        // The policy applies to the members of a batch, and not to the batch itself. Likewise it applies to the call
-        // of an allowance.
+        // The policy applies to a batch's members rather than the batch, and to the contract call
+        // that needs an allowance rather than the allowance.
         let request = &authorized.attempts().request;
         let serves_others = request.is_batch() || request.allows().is_some();
         require_in_time(authorized.intent(), authorized.delay_s(), skips_limits || serves_others)?;
@@ -109,10 +115,12 @@ impl Signer {
         Ok(check(&authorized, self.id, now)?)
     }
 
-    /// Whether an attempt may be signed after its time limits. That is allowed if it was recorded
-    /// in time, because signing the same bytes again after a lost response adds nothing, and
-    /// otherwise the transfer could neither complete nor fail. The same holds for another attempt
-    /// of the same kind that excludes the recorded one.
+    /// Returns whether the attempt may still be signed after its time limits have passed.
+    ///
+    /// It may if it is already in the signing history: signing the same bytes again after a lost
+    /// response authorizes nothing new, and otherwise the transfer could neither complete nor fail.
+    /// The same holds for another attempt of the same kind (payment or cancellation) that is
+    /// mutually exclusive with a recorded one.
     fn was_recorded_in_time(&self, transfer: TransferId, attempts: &Attempts) -> bool {
         let is_recorded = |unsigned| self.signing_history.may_have_signed(transfer, unsigned);
         let cancels = |returns| matches!(returns, Some(ReturnPurpose::Cancellation));
@@ -124,7 +132,8 @@ impl Signer {
             })
     }
 
-    /// Promises never to sign a payment of the transfer. Refuses if an attempt is in the signing history.
+    /// Returns a signed promise never to sign a payment of the transfer. Refuses if an attempt is
+    /// in the signing history.
     pub(super) fn abstain(
         &self,
         transfer: TransferId,
@@ -132,29 +141,30 @@ impl Signer {
         let follower = self.follower();
         let state = follower.audited()?.state();
         let logged = logged_transfer(state, transfer)?;
-        // The signing history of a finished transfer is forgotten. If it is only finished in this
-        // signer's log, an abstention could be misused where it isn't.
+        // A finished transfer's signing history is pruned. If the transfer is finished only in this
+        // signer's log, an abstention could be misused in a log where it is still open.
         let Some(request) = logged.request() else {
             return Ok(logged.not_now()?);
         };
         if !self.remembers(state, request.approved_at) {
-            let reason = "this disk doesn't know all that the signer has signed since the transfer \
-                           was approved, so a signature may exist";
+            let reason = "this signer's journal is incomplete for the time since the transfer was \
+            approved, so a signature may exist";
             return refuse(ErrorCode::SignerAttemptConflict, reason);
         }
-        // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
-        // of 1 requires that many.
+        // No key is used, so a majority of witnesses (an overlap of 1) suffices, however old the
+        // cosignatures.
         follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
         let log = state.governance.in_force()?.log;
-        // The log stays locked, so that the transfer's signing history can't be forgotten meanwhile.
+        // Keep the follower locked, so that the transfer's signing history can't be pruned
+        // meanwhile.
         self.signing_history.abstain(transfer)?;
         drop(follower);
         let text = approval_message::abstention(log, transfer, self.id);
         Ok(SignerResponse::Abstained { signature: self.identity.sign_text(&text) })
     }
 
-    /// Signs an attempt with a key that this signer's token or Vault holds as a whole, or as a cosigner. Each cosigner
-    /// signs by itself, so this needs no rounds.
+    /// Signs an attempt with a single key in the HSM or Vault, or as a multisig cosigner. Neither
+    /// needs rounds, because each signer signs independently.
     pub(super) fn sign_alone(
         &self,
         transfer: TransferId,
@@ -170,15 +180,15 @@ impl Signer {
             self.sign_in_device(&checked.active, payload.message.clone())
         };
         let signatures = checked.payloads.iter().map(sign).collect::<Result<Vec<_>, _>>()?;
-        // Verifies the whole transaction before anything is returned.
+        // Verify the assembled transaction before releasing any signature.
         let raw_signatures = signatures.iter().map(raw_signature).collect::<Result<Vec<_>, _>>()?;
         checked.assemble(&raw_signatures).map_err(invalid_signature)?;
         Ok(SignerResponse::Signatures { signatures })
     }
 }
 
-/// Checks the policy's limits by this signer's own clock, because the server dates the entries.
-/// Returns how long the payment must wait after its approval.
+/// Enforces the policy's time-based limits by this signer's own clock, because the server
+/// timestamps the entries. Returns the required delay after approval, in seconds.
 fn require_own_time_limits(
     follower: &Follower,
     audited: &VerifiedState,
@@ -188,14 +198,15 @@ fn require_own_time_limits(
     let arrivals = follower.arrivals();
     let state = audited.state();
     let policy = &state.governance.in_force()?.policy;
-    // If `any` allows the payment, then `any` must have cooled off.
+    // If the destination is only allowed by an `any` entry, that entry must have cooled off.
     let listed = policy.listed(intent.network(), &intent.destination);
     let address = listed.map_or(&intent.destination, |destination| &destination.address);
     arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
     let delay_s =
         audited.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
-    // Prompt approvals without a waiting time are not among the recorded arrivals.
+    // Arrivals aren't recorded for timely approvals without a delay, so check the approval's own
+    // timestamp too.
     let request = state.transfers.get(&intent.transfer).and_then(Transfer::request);
     let ends_at =
         request.and_then(|request| request.approved_at).map(|at| at.plus_seconds(delay_s));

@@ -1,7 +1,10 @@
-//! In a signing session, as many participants of a threshold key as must sign exchange messages in
-//! rounds, for an attempt or a proof. An attempt is checked and recorded in the signing history on disk before
-//! round 1 gets a response, and checked again in each later round. A session exists only in memory and
-//! starts once, so no nonce is used twice.
+//! MPC signing sessions, in which `threshold` participants exchange messages through the server to
+//! sign a transfer attempt or a proof.
+//!
+//! An attempt (one candidate transaction) is checked and durably recorded in the signing history
+//! before round 1 responds, and is checked again in every later round. A session exists only in
+//! memory and can start only once, so no nonce is reused. A participant caught cheating is banned
+//! for the key's current *epoch* (generation of shares).
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -29,30 +32,32 @@ use crate::{
     },
 };
 
-/// The ids of this many sessions of a transfer or key are remembered, so that none starts twice.
-/// Each session has its own nonces, so forgetting an id only costs a round.
+/// How many session IDs are kept per transfer or key to reject replays. Evicting one is safe and at
+/// worst wastes a round, because every session gets fresh nonces.
 const MAX_SESSION_IDS: usize = 256;
 
-/// What a session signs for: a transfer, or a proof of a key. Only the latest session of each target
-/// continues, so that nobody gets more signatures than were approved.
+/// What a session signs for: a transfer, or a key's proof. Only the latest session of each target
+/// may continue, so that the server can't obtain more signatures than were approved.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Target {
     Transfer(TransferId),
     Key(KeyId),
 }
 
+/// The in-memory state of all signing sessions.
 #[derive(Default)]
 pub(super) struct Sessions {
     by_target: BTreeMap<Target, TargetSessions>,
-    /// The opened shares of the epochs in use.
+    /// A cache of each key's decrypted share, with its epoch.
     shares: BTreeMap<KeyId, (u32, Arc<dyn KeyShare>)>,
-    /// A lock for each key, held while private messages are checked and a cheater is banned.
+    /// Per-key locks, held while private messages are checked and any cheater is banned.
     check_locks: BTreeMap<KeyId, Arc<Mutex<()>>>,
 }
 
+/// The sessions of one [`Target`].
 #[derive(Default)]
 struct TargetSessions {
-    /// The ids of sessions that have begun, oldest first.
+    /// The IDs of the sessions that have begun, oldest first.
     begun: VecDeque<Bytes>,
     /// The latest session, while it waits for its next round.
     waiting: Option<Waiting>,
@@ -73,14 +78,14 @@ struct Waiting {
 }
 
 impl Sessions {
-    /// Forgets the sessions of finished transfers.
+    /// Evicts the sessions of finished transfers.
     pub(super) fn forget(&mut self, transfers: &[TransferId]) {
         for transfer in transfers {
             self.by_target.remove(&Target::Transfer(*transfer));
         }
     }
 
-    /// Forgets a share whose file was destroyed.
+    /// Evicts a cached share whose file is being destroyed.
     pub(super) fn forget_share(&mut self, key: KeyId, epoch: u32) {
         self.shares
             .retain(|opened_key, (opened_epoch, _)| (*opened_key, *opened_epoch) != (key, epoch));
@@ -90,8 +95,9 @@ impl Sessions {
         self.by_target.get(&target).is_some_and(|sessions| sessions.begun.contains(session))
     }
 
+    /// Registers a new session, superseding any earlier one of the same target.
     fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), SignerRequestError> {
-        // Two requests for the same session may run in parallel.
+        // Checked again, because two requests for the same session may run concurrently.
         if self.has_begun(target, &waiting.session) {
             return refuse(ErrorCode::SignerProtocol, "this session has already begun");
         }
@@ -104,7 +110,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Removes the session, so that its nonces can't be used twice.
+    /// Removes and returns the session that awaits `round`, so that its nonces can't be used twice.
     fn take(&mut self, work: SessionPurpose, session: &Bytes, round: u16) -> Option<Waiting> {
         self.by_target.get_mut(&target(work))?.waiting.take_if(|waiting| {
             waiting.session == *session
@@ -113,7 +119,7 @@ impl Sessions {
         })
     }
 
-    /// Keeps a session for its next round, unless a newer one has begun.
+    /// Stores a session for its next round, unless a newer one has superseded it.
     fn put_back(&mut self, waiting: Waiting) {
         let sessions = self.by_target.entry(target(waiting.work)).or_default();
         if sessions.begun.back() == Some(&waiting.session) {
@@ -150,7 +156,7 @@ impl Signer {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does this signer's part of a round that signs an attempt.
+    /// Runs one round of a session that signs a transfer attempt.
     pub(super) fn sign_in_rounds(
         &self,
         transfer: TransferId,
@@ -179,8 +185,8 @@ impl Signer {
         self.continue_session(waiting, messages)
     }
 
-    /// Does this signer's part of a round of a proof of possession. `payload` comes from this signer's own
-    /// log.
+    /// Runs one round of a session that signs a proof of possession or of reserves. The caller must
+    /// derive `payload` from this signer's own copy of the log.
     pub(super) fn prove_in_rounds(
         &self,
         active: &ActiveKey,
@@ -190,7 +196,7 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         if messages.round == 1 {
             self.require_new(work, messages)?;
-            // In round 1, broadcasts only name the signers.
+            // In round 1, the broadcasts serve only to list the session's signers.
             let signers: BTreeSet<_> =
                 messages.broadcasts.iter().map(|broadcast| broadcast.signer).collect();
             if signers.len() != messages.broadcasts.len() {
@@ -207,6 +213,7 @@ impl Signer {
         self.continue_session(waiting, messages)
     }
 
+    /// Validates a round 1 request: a well-formed, unused session ID and no private messages.
     fn require_new(
         &self,
         work: SessionPurpose,
@@ -237,7 +244,7 @@ impl Signer {
         }
     }
 
-    /// Responds to round 1 of a new session.
+    /// Starts a new session and returns this signer's round 1 messages.
     fn begin_session(
         &self,
         work: SessionPurpose,
@@ -255,7 +262,7 @@ impl Signer {
         let Some(numbers) = numbers else {
             return refuse(
                 ErrorCode::SignerProtocol,
-                "a signer is named that has no share of the key",
+                "one of the session's signers has no share of the key",
             );
         };
         let id = unique_session_id(work, session);
@@ -274,13 +281,16 @@ impl Signer {
         Ok(SignerResponse::Stepped { message: Bytes(output.broadcast), private_messages })
     }
 
-    /// Whether the server would name this signer as a cheat for an invalid partial signature in a session that begins now.
-    /// The server first repeats a transfer's session (decision 0042).
+    /// Returns whether the server would blame this signer for an invalid partial signature in a
+    /// session that begins now. For a transfer, it does so only in a repeated session (decision
+    /// 0042).
     fn may_be_accused(&self, work: SessionPurpose) -> bool {
         let target @ Target::Transfer(_) = target(work) else { return true };
         self.sessions().by_target.contains_key(&target)
     }
 
+    /// Consumes the previous round's messages, and returns either this signer's next messages or
+    /// its partial signatures.
     fn continue_session(
         &self,
         waiting: Waiting,
@@ -288,8 +298,8 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let key = waiting.active.plan.key;
         let epoch = waiting.active.epoch;
-        // Each check of a private message can reveal a bit to a cheater. So the sessions of a key
-        // take turns, or all that run in parallel would be checked before the first ban.
+        // Each check of a private message can leak a bit of the share to a cheater. Serialize the
+        // key's sessions; otherwise all concurrent ones would be checked before the first ban.
         let has_private_messages = !waiting.round.expected_senders().private_messages.is_empty();
         let check_lock = Arc::clone(self.sessions().check_locks.entry(key).or_default());
         let _turn =
@@ -298,7 +308,7 @@ impl Signer {
         self.signing_history.require_unbanned(key, epoch, &waiting.signers)?;
         let (broadcasts, private_messages) = match self.session_messages(&waiting, messages) {
             Ok(received) => received,
-            // A wrong message uses no nonce, so the session can continue.
+            // No nonce was consumed, so the round can be retried.
             Err(error) => {
                 self.sessions().put_back(waiting);
                 return Err(error);
@@ -307,7 +317,7 @@ impl Signer {
         let Waiting { session, work, checked, active, signers, round: current, .. } = waiting;
         let context = context(work, &session, &active);
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
-        // This uses up the nonces, so after an error the session is over.
+        // This consumes the nonces, so an error ends the session.
         let outcome = match current.finish(&received) {
             Ok(outcome) => outcome,
             Err(error) => {
@@ -332,8 +342,10 @@ impl Signer {
         }
     }
 
-    /// Bans a participant that is proven to have cheated. The ban is on disk before the server hears of
-    /// it, because the server could keep it out of the log and begin further sessions.
+    /// Bans the participant that `error` proves to have cheated, if any.
+    ///
+    /// The ban is durable before the server sees the error, because the server could keep it out of
+    /// the log and start more sessions.
     fn ban_culprit(&self, error: SignerRequestError, key: KeyId, epoch: u32) -> SignerRequestError {
         let SignerRequestError::Corrupt(_, Some(participant)) = &error else { return error };
         match self.signing_history.ban(BannedParticipant { key, epoch, participant: *participant })
@@ -343,7 +355,7 @@ impl Signer {
         }
     }
 
-    /// The messages that the session's current round expects.
+    /// Collects and decrypts the messages that the session's current round expects.
     fn session_messages(
         &self,
         waiting: &Waiting,
@@ -373,7 +385,8 @@ impl Signer {
         }
     }
 
-    /// The share of the epoch in use. It is only decrypted once.
+    /// Returns this signer's share of the key's current epoch, which is decrypted once and then
+    /// cached.
     pub(super) fn share(
         &self,
         active: &ActiveKey,
@@ -402,9 +415,10 @@ impl Signer {
     }
 }
 
-/// Converts an error of a signing session. Only an encrypted message proves anything against its
-/// sender, because the server could change a broadcast. Without a proof, another session may
-/// succeed.
+/// Converts a signing session error.
+///
+/// A culprit is named only if the round's messages were `encrypted`, and thus authenticated,
+/// because the server could alter a broadcast. Without such proof, another session may succeed.
 fn session_error(
     error: &RoundError,
     context: &SessionContext<'_>,

@@ -1,7 +1,10 @@
-//! The signer as a witness of its log. It only cosigns trees that it verified itself and that
-//! continue the last one, and records each tree on disk before it returns the cosignature. It also
-//! notes what the other witnesses cosigned, because it uses its keys only for entries that enough
-//! of them have seen.
+//! The signer's role as a witness: it cosigns checkpoints of the log and collects the other
+//! witnesses' cosignatures.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root. The signer cosigns only trees that it
+//! has verified itself and that extend the last one it cosigned, and records each durably before
+//! returning the cosignature. It tracks the other witnesses because it uses its keys only for
+//! entries that enough of them have seen.
 
 use std::sync::RwLockWriteGuard;
 
@@ -17,8 +20,8 @@ use super::{Signer, SignerRequestError, corrupt, refuse};
 use crate::{arrivals::ArrivalMark, follower::Follower, signing_history::CosignedTree};
 
 impl Signer {
-    /// Cosigns a checkpoint that continues the last one. `proof` shows that its tree contains the
-    /// first `old` entries unchanged.
+    /// Cosigns a checkpoint that extends the last cosigned one. `proof` is the Merkle consistency
+    /// proof from the tree of size `old`.
     pub(super) fn cosign(
         &self,
         old: u64,
@@ -26,10 +29,11 @@ impl Signer {
         checkpoint: &str,
     ) -> Result<SignerResponse, SignerRequestError> {
         let request = AddCheckpoint { old, proof: proof.to_vec(), checkpoint: note(checkpoint)? };
-        // Locked until the end, so that no other request compares with the same last tree.
+        // Held until the end, so that two requests can't both be checked against the same previous
+        // tree.
         let mut last_cosigned = self.signing_history.cosigned();
         let mut follower = self.follower_mut();
-        // The entries must be on disk before this signer vouches for them.
+        // The entries must be durable before this signer vouches for them.
         let head = follower.commit()?;
         let follower = RwLockWriteGuard::downgrade(follower);
         let governance = current_governance(&follower)?;
@@ -43,7 +47,7 @@ impl Signer {
             Err(WitnessRefusal::Conflict { size }) => {
                 return Ok(SignerResponse::WitnessConflict { size });
             }
-            // The log's two keys signed it, but it is another history than this signer's.
+            // Both of the log's keys signed it, but its history differs from this signer's.
             Err(error @ WitnessRefusal::Inconsistent(_)) if is_fork(&follower, &request) => {
                 return refuse(ErrorCode::SignerLogFork, error.to_string());
             }
@@ -63,8 +67,8 @@ impl Signer {
         Ok(SignerResponse::Cosigned { signature: signature.to_string() })
     }
 
-    /// Remembers the witnesses' cosignatures of a checkpoint, so that requests can rely on its
-    /// entries.
+    /// Records the witnesses' cosignatures of a checkpoint, so that later requests can rely on its
+    /// entries. Halts the follower if the checkpoint reveals a fork.
     pub(super) fn accept_checkpoint(
         &self,
         checkpoint: &str,
@@ -79,7 +83,8 @@ impl Signer {
         let cosigned_at = majority_time(&follower, &witnessed)?;
         match follower.roots().at(tree.size) {
             Some(root) if root == tree.root => {}
-            // A majority of witnesses saw another history, so nothing in this one can be relied on.
+            // A majority of witnesses saw a different history, so nothing in this one can be
+            // trusted.
             Some(root) => {
                 let reason = format!(
                     "this log is a fork: witnesses cosigned {} entries with root {}, but here the \
@@ -92,8 +97,8 @@ impl Signer {
             None => require_own_tree(&follower, tree)?,
         }
         let size = follower.accept_checkpoint(&witnessed, self.now())?;
-        // The entries existed by then, even if this signer got them later. So waiting times that they
-        // start may have begun earlier than it thought.
+        // The entries existed by `cosigned_at`, even if this signer received them later, so their
+        // waiting periods may have begun earlier than it assumed.
         let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
         let is_news = follower.prove(mark);
         self.destroy_old_shares(&follower);
@@ -105,8 +110,10 @@ impl Signer {
     }
 }
 
-/// The time at which more than half of the witnesses had cosigned. It is too early only if all of
-/// these lie, because the entries existed when the first honest one cosigned.
+/// Returns the time by which a majority of witnesses had cosigned.
+///
+/// It can be too early only if all of that majority lie, because the entries existed when the first
+/// honest one cosigned.
 fn majority_time(
     follower: &Follower,
     witnessed: &WitnessedCheckpoint,
@@ -118,12 +125,14 @@ fn majority_time(
     Ok(Timestamp::EPOCH.plus_seconds(seconds))
 }
 
+/// Parses a checkpoint as a signed note.
 fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
     let note: Result<Note, _> = checkpoint.parse();
     Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
 }
 
-/// The governance configuration. Fails while a rollback must be read first, because it changes the log's name.
+/// Returns the governance configuration in force. Fails until a pending rollback entry has been
+/// applied, because it changes the log's name (the checkpoint origin).
 fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRequestError> {
     let governance = follower.audited()?.state().governance.in_force()?;
     if follower.awaits_rollback() {
@@ -133,7 +142,7 @@ fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRe
     Ok(governance)
 }
 
-/// Checks that this signer has the same tree in its own log.
+/// Requires that this signer's copy of the log has the same root at the tree's size.
 fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), SignerRequestError> {
     let TreeHead { size, root } = tree;
     let own_size = follower.roots().head().size;
@@ -159,7 +168,8 @@ fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), SignerReq
     }
 }
 
-/// Whether the checkpoint belongs to another history, whatever its proof says.
+/// Returns whether the checkpoint's root contradicts this signer's log, regardless of the
+/// consistency proof.
 fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
     let checkpoint: Result<strongroom_eventlog::Checkpoint, _> = request.checkpoint.text().parse();
     checkpoint.is_ok_and(|checkpoint| {
@@ -168,7 +178,8 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
     })
 }
 
-/// Converts an error that shouldn't happen, because the governance configuration's rules don't allow invalid keys.
+/// Converts an invalid-key error, which shouldn't occur because governance rules reject invalid
+/// keys.
 fn unusable(error: impl std::fmt::Display) -> SignerRequestError {
     corrupt(format!("a key of the governance configuration is invalid: {error}"))
 }

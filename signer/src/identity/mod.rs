@@ -1,5 +1,9 @@
-//! A signer's identity: its keys for signing messages and TLS handshakes, encrypting messages,
-//! and cosigning checkpoints. All secrets are stored encrypted.
+//! A signer's long-term identity: its ID and its own keys, as opposed to wallet keys.
+//!
+//! The *identity key* signs the signer's messages and TLS handshakes, the *sealing key* encrypts
+//! messages between signers, and the *witness key* cosigns checkpoints of the log. The identity is
+//! created during setup and unlocked at each start; all secrets are encrypted at rest. Its public
+//! half is the [`Enrollment`], which users add to the governance configuration.
 
 use std::{
     path::{Path, PathBuf},
@@ -28,11 +32,13 @@ use uuid::Uuid;
 
 use crate::{pinned::TrustAnchor, sealing::SealingKey};
 
-/// The encrypted file with all secrets of the identity.
+/// The encrypted file that holds all of the identity's secrets.
 pub(crate) const FILE: &str = "identity.sealed";
+/// The encryption context of [`FILE`].
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
-/// The file with the signer's public data, which users add to the governance configuration.
+/// The name of the file that holds the signer's [`Enrollment`].
 pub const ENROLLMENT_FILE: &str = "enrollment.json";
+/// The maximum length of a signer's name, in bytes.
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
 const SEED_BYTES: usize = 64;
@@ -40,23 +46,24 @@ const SEED_BYTES: usize = 64;
 /// The public part of a signer's identity, for the governance configuration and the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrollment {
-    /// A UUIDv7. An offline signer's is derived from its key.
+    /// The signer's ID: a UUIDv7 or, for an air-gapped signer, derived from its identity key.
     pub signer: Uuid,
-    /// A name for humans.
+    /// A human-readable name.
     pub name: String,
     /// Ed25519 public key in hexadecimal. Verifies the signer's messages and TLS handshakes.
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
-    /// The build that wrote this. The enrollment file's fingerprint doesn't cover it, so it stays the same after an update.
+    /// The build that wrote the file. Excluded from the fingerprint, which therefore survives
+    /// upgrades.
     pub running: Option<SignerBuild>,
-    /// What a signer with a network has. `None` for an offline one.
+    /// The additional key of a connected signer. `None` for an air-gapped one.
     #[serde(flatten)]
     pub link: Option<Link>,
 }
 
 impl Enrollment {
-    /// The fingerprint that `strongroom genesis show` prints for this signer.
+    /// Returns the fingerprint that `strongroom genesis show` prints for this signer.
     pub fn fingerprint(&self) -> Result<String, serde_json::Error> {
         let link = self.link.as_ref();
         let enrollment: governance::Enrollment = serde_json::from_value(serde_json::json!({
@@ -69,45 +76,54 @@ impl Enrollment {
     }
 }
 
-/// The key that only a signer with a network has.
+/// The part of an [`Enrollment`] that only a connected (not air-gapped) signer has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     /// Ed25519 public key in hexadecimal. Verifies cosignatures of checkpoints.
     pub witness_key: String,
 }
 
+/// Why an identity couldn't be created or opened.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum IdentityError {
+    /// The name was rejected by [`check_name`].
     #[error("a signer's name must have 1 to {MAX_NAME} letters, digits, spaces, dots or dashes")]
     Name,
+    /// The identity file couldn't be encrypted or decrypted.
     #[error(transparent)]
     Seal(#[from] SealError),
+    /// The enrollment file couldn't be written.
     #[error(transparent)]
     Write(#[from] DurableFileError),
-    /// A bug.
+    /// The enrollment couldn't be serialized, which indicates a bug.
     #[error("can't write the enrollment: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("{} contains no signer's identity of this version", path.display())]
+    /// The decrypted identity has an unknown format.
+    #[error("{} doesn't contain a signer identity that this version can read", path.display())]
     Malformed { path: PathBuf },
 
+    /// The signer's own executable couldn't be hashed.
     #[error(transparent)]
     Build(#[from] std::io::Error),
 }
 
-/// A signer's keys. They are wiped from memory when it is dropped.
+/// A signer's ID and secret keys. The keys are zeroized on drop.
 #[expect(clippy::struct_field_names, reason = "the enrollment calls the key so")]
 pub struct Identity {
     signer: Uuid,
     identity_key: SigningKey,
     sealing: SealingKey,
     witness: SigningKey,
-    /// The BIP 39 seed of an offline signer, from which all its keys are derived.
+    /// For an air-gapped signer, the BIP 39 seed from which all its keys are derived.
     seed: Option<Secret>,
 }
 
 impl Identity {
-    /// Creates an identity in `directory`, which is created with mode 0700 if missing, and writes
-    /// the public enrollment there. After a crash, remove the directory and start again.
+    /// Generates an identity and writes it and its enrollment file to `directory`, which is created
+    /// with mode 0700 if missing.
+    ///
+    /// This isn't atomic: after a crash, remove the directory and start again.
     pub fn create(
         directory: &Path,
         name: &str,
@@ -116,7 +132,7 @@ impl Identity {
         Self::create_under(directory, name, &KeySource::passphrase(passphrase))
     }
 
-    /// Like [`Identity::create`], with any key-encryption key.
+    /// Like [`Identity::create`], but with any source for the key-encryption key.
     pub fn create_under(
         directory: &Path,
         name: &str,
@@ -134,8 +150,8 @@ impl Identity {
         identity.store(directory, name, source, Some(link))
     }
 
-    /// Like [`Identity::create`], for an air-gapped signer. The same seed words give the same
-    /// signer again.
+    /// Like [`Identity::create`], but for an air-gapped signer. The same mnemonic always yields the
+    /// same signer.
     pub fn create_offline(
         directory: &Path,
         name: &str,
@@ -143,16 +159,16 @@ impl Identity {
         mnemonic: &SeedPhrase,
     ) -> Result<Enrollment, IdentityError> {
         check_name(name)?;
-        // The BIP 39 passphrase is empty, so the words are enough to restore the keys.
+        // The BIP 39 passphrase is empty, so the mnemonic alone restores the keys.
         let identity = Self::from_seed(mnemonic.seed(&SecretText::new(String::new())));
         let identity =
             identity.ok_or_else(|| IdentityError::Malformed { path: directory.join(FILE) })?;
         identity.store(directory, name, &KeySource::passphrase(passphrase), None)
     }
 
-    /// Derives the keys of an offline signer (SLIP-10).
+    /// Derives an air-gapped signer's keys from its seed (SLIP-10).
     fn from_seed(seed: Secret) -> Option<Self> {
-        // The numbers can't change, because the same words must give the same keys again.
+        // These indices must never change: the same mnemonic must keep yielding the same keys.
         let key = |number: u32| ed25519_key(&seed, &[number]);
         let identity_key = SigningKey::from_bytes(key(0)?.expose().first_chunk::<32>()?);
         let public = Sha256::digest(identity_key.verifying_key().to_bytes());
@@ -173,7 +189,8 @@ impl Identity {
         source: &KeySource,
         link: Option<Link>,
     ) -> Result<Enrollment, IdentityError> {
-        // The signer names its HSM in its first report, because operators may add one after the setup.
+        // The HSM is left to the signer's first build report, because operators may add one after
+        // setup.
         let running =
             Some(SignerBuild { build: strongroom_domain::Digest(own_build_hash()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
@@ -193,12 +210,13 @@ impl Identity {
         Ok(enrollment)
     }
 
-    /// Opens an identity, and returns the sealer for the directory's other files.
+    /// Decrypts the identity in `directory`. Also returns the sealer for the directory's other
+    /// encrypted files.
     pub fn open(directory: &Path, passphrase: &Secret) -> Result<(Self, Sealer), IdentityError> {
         Self::open_under(directory, &KeySource::passphrase(passphrase))
     }
 
-    /// Like [`Identity::open`], with any key-encryption key.
+    /// Like [`Identity::open`], but with any source for the key-encryption key.
     pub fn open_under(
         directory: &Path,
         source: &KeySource,
@@ -211,33 +229,37 @@ impl Identity {
         Ok((identity, sealer))
     }
 
+    /// Returns the signer's ID.
     pub fn signer(&self) -> Uuid {
         self.signer
     }
 
-    /// The key that decrypts messages to this signer.
+    /// Returns the key for exchanging encrypted messages with other signers.
     pub fn sealing(&self) -> &SealingKey {
         &self.sealing
     }
 
-    /// The Ed25519 public key for this signer's messages.
+    /// Returns the Ed25519 public key that verifies this signer's messages.
     pub fn identity_key(&self) -> [u8; 32] {
         self.identity_key.verifying_key().to_bytes()
     }
 
-    /// Signs one of the signer's own messages, such as an abstention. Each kind of message must
-    /// begin with a different text, because the key signs several kinds. None may begin with a
-    /// space, as the TLS handshakes do that it also signs.
+    /// Signs one of the signer's own messages, such as an abstention, with the identity key.
+    ///
+    /// The caller provides domain separation: each kind of message must begin with a distinct
+    /// prefix. None may begin with a space, because the TLS handshake content that this key also
+    /// signs does.
     pub fn sign_message(&self, message: &[u8]) -> [u8; 64] {
         self.identity_key.sign(message).to_bytes()
     }
 
-    /// Like [`Self::sign_message`], in the form that the log has.
+    /// Like [`Self::sign_message`], but with the types that the log uses.
     pub fn sign_text(&self, message: &str) -> Bytes {
         Bytes(self.sign_message(message.as_bytes()).to_vec())
     }
 
-    /// The keys that the log with this first entry must list for this signer.
+    /// Returns the trust anchor for following the log with this genesis hash, including the keys
+    /// that the log must list for this signer.
     pub fn pinned(&self, genesis: strongroom_domain::Digest) -> TrustAnchor {
         let signer = SignerId(self.signer);
         TrustAnchor {
@@ -248,23 +270,28 @@ impl Identity {
         }
     }
 
-    /// The Ed25519 public key for this signer's cosignatures.
+    /// Returns the Ed25519 public key that verifies this signer's cosignatures.
     pub fn witness_key(&self) -> [u8; 32] {
         self.witness.verifying_key().to_bytes()
     }
 
-    /// The key that cosigns checkpoints. The governance configuration determines its name.
+    /// Returns the key that cosigns checkpoints. `name` comes from the governance configuration.
     pub(crate) fn witness(&self, name: KeyName) -> Result<WitnessKey, KeyError> {
         WitnessKey::ed25519(name, &zeroize::Zeroizing::new(self.witness.to_bytes()))
     }
 
-    /// The seed of an offline signer's keys for multisig wallets.
+    /// Returns the seed from which an air-gapped signer derives its multisig keys. `None` for a
+    /// connected signer.
     pub const fn seed(&self) -> Option<&Secret> {
         self.seed.as_ref()
     }
 
-    /// The signer's TLS configuration. The identity key signs its handshakes. A client can connect
-    /// only if `is_pinned` holds for its key.
+    /// Returns the signer's TLS configuration, in which the identity key signs the handshakes. A
+    /// client can connect only if `is_pinned` accepts its key.
+    ///
+    /// # Errors
+    ///
+    /// Always fails for an air-gapped signer.
     pub fn tls_config(
         &self,
         is_pinned: impl Fn(TlsPublicKey) -> bool + Send + Sync + 'static,
@@ -276,8 +303,8 @@ impl Identity {
         listening(&key, move |shown| is_pinned(TlsPublicKey(shown)))
     }
 
-    /// Id (16 bytes) ‖ Ed25519 seed (32) ‖ X25519 key (32) ‖ seed of the witness key (32). Of an
-    /// offline signer, only the seed.
+    /// Serializes the secrets: ID (16 bytes) ‖ identity key seed (32) ‖ X25519 key (32) ‖ witness
+    /// key seed (32). For an air-gapped signer, only the BIP 39 seed.
     fn to_secret(&self) -> Secret {
         if let Some(seed) = &self.seed {
             return Secret::new(seed.expose().to_vec());
@@ -292,6 +319,7 @@ impl Identity {
         Secret::new(parts.concat())
     }
 
+    /// Parses the output of [`Self::to_secret`], distinguishing the two formats by length.
     fn from_secret(secret: &[u8]) -> Option<Self> {
         if secret.len() == SEED_BYTES {
             return Self::from_seed(Secret::new(secret.to_vec()));
@@ -310,7 +338,8 @@ impl Identity {
     }
 }
 
-/// Refuses a name that could mislead a reader, or that isn't a file's name.
+/// Validates a signer's name: 1 to 64 bytes of letters, digits, spaces, dots and dashes. Other
+/// names could mislead a reader or be unusable as file names.
 pub fn check_name(name: &str) -> Result<(), IdentityError> {
     let is_allowed = |character: char| character.is_alphanumeric() || " .-".contains(character);
     if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {

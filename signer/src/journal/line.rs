@@ -1,28 +1,33 @@
-//! Reads and writes the lines of the journal. Distinguishes an incomplete last write from corruption.
+//! The journal's line format, and the logic that tells a torn final write from corruption.
+//!
+//! Each record is one line, `checksum sequence batch remaining json`. A *batch* is the records
+//! appended by one write; it counts only if all of its lines are intact. See the parent module for
+//! the fields.
 
 use std::fmt::Write;
 
 use sha2::{Digest, Sha256};
 
-/// A SHA-256 in hexadecimal.
+/// The length of a hex-encoded SHA-256.
 const CHECKSUM_DIGITS: usize = 64;
 
-/// The content of a journal file.
+/// The valid content of a journal file.
 pub(super) struct Content {
     /// The offset and JSON of each record.
     pub(super) records: Vec<(usize, String)>,
-    /// Where the last complete batch ends. Nothing after it was acknowledged.
+    /// The offset at which the last complete batch ends. Nothing after it was acknowledged.
     pub(super) end: usize,
     /// The number of the last complete batch, or 0 if there is none.
     pub(super) batch: u64,
 }
 
-/// Corruption that no crash explains.
+/// Damage that a crash can't explain.
 pub(super) struct Corruption {
     pub(super) offset: usize,
     pub(super) reason: &'static str,
 }
 
+/// A line whose checksum is valid.
 struct Line<'a> {
     sequence: u64,
     batch: u64,
@@ -31,7 +36,7 @@ struct Line<'a> {
     json: &'a str,
 }
 
-/// Encodes a batch, which is what one write appends. `first` is the number of its first record.
+/// Encodes one batch. `first` is the sequence number of its first record.
 pub(super) fn write(records: &[String], first: u64, batch: u64) -> Vec<u8> {
     let mut text = String::new();
     let mut remaining = u64::try_from(records.len()).unwrap_or(u64::MAX);
@@ -47,7 +52,7 @@ pub(super) fn write(records: &[String], first: u64, batch: u64) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads a whole file.
+/// Parses a whole journal file, leaving out a torn final batch.
 pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
     let mut content = Content { records: Vec::new(), end: 0, batch: 0 };
     let mut pending: Vec<(usize, String)> = Vec::new();
@@ -79,8 +84,10 @@ pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
     Ok(content)
 }
 
-/// Decides whether an invalid line is an incomplete write or corruption. It is corruption if a line of a
-/// later batch follows, because then this batch was acknowledged.
+/// Decides whether the invalid line at `offset` is a torn write or corruption.
+///
+/// It is corruption if a valid line of any other batch follows, because a later batch is only
+/// written once this one has been acknowledged.
 fn check_incomplete(content: Content, bytes: &[u8], offset: usize) -> Result<Content, Corruption> {
     let rest = bytes.get(offset..).unwrap_or_default();
     let is_acknowledged = rest
@@ -96,7 +103,7 @@ fn check_incomplete(content: Content, bytes: &[u8], offset: usize) -> Result<Con
     Ok(content)
 }
 
-/// Finds a valid line in `raw`. It may begin in the middle, if the line break before it is corrupt.
+/// Finds a valid line in `raw`. It may start midway if the preceding newline was corrupted.
 fn find_line(raw: &[u8]) -> Option<Line<'_>> {
     let mut starts =
         raw.windows(CHECKSUM_DIGITS.saturating_add(1)).enumerate().filter(|(_, window)| {
@@ -107,6 +114,7 @@ fn find_line(raw: &[u8]) -> Option<Line<'_>> {
     starts.find_map(|(start, _)| parse(raw.get(start..)?))
 }
 
+/// Parses one newline-terminated line. Returns `None` if it is malformed or its checksum is wrong.
 fn parse(raw: &[u8]) -> Option<Line<'_>> {
     let text = std::str::from_utf8(raw.strip_suffix(b"\n")?).ok()?;
     let (checksum, body) = text.split_at_checked(CHECKSUM_DIGITS)?;

@@ -1,16 +1,19 @@
-//! The signer's journal: an append-only file of records. A record is on disk before the signer
-//! responds or signs anything because of it.
+//! The signer's journal: an append-only, checksummed write-ahead log.
 //!
-//! A line is `checksum sequence batch remaining json\n`: the SHA-256 of the rest in hexadecimal, the
-//! record's number from 1, the number of the write, and how many records of that write follow.
-//! Parallel callers share one write and one `fdatasync`.
+//! [`crate::signing_history`] defines the records. Each is durable before the signer responds or
+//! signs on its basis. The journal is local to the signer and separate from its copy of the event
+//! log.
 //!
-//! A crash can only leave the last write incomplete, of which nobody knows yet. Opening the file
-//! removes it and reports that. Any other corruption is [`JournalError::Corrupt`]: stop and ask an
-//! operator. An older copy of the file looks valid. It is only noticed by comparing the log with
-//! the head in the journal.
+//! Each line is `checksum sequence batch remaining json\n`: the hex SHA-256 of the rest of the
+//! line, the record's number (from 1), the number of the write, and how many records of that write
+//! follow. Concurrent callers share one write and one `fdatasync` (group commit).
 //!
-//! [`Journal::replace`] makes the file shorter.
+//! A crash can tear only the last write, which was never acknowledged. Opening the file truncates
+//! and reports it. Any other damage is [`JournalError::Corrupt`] and needs an operator. A stale
+//! copy of the file looks valid, and can only be detected by comparing the log with the head that
+//! the journal records.
+//!
+//! [`Journal::replace`] compacts the file.
 
 mod line;
 
@@ -26,57 +29,66 @@ use serde::{Serialize, de::DeserializeOwned};
 use strongroom_secrets::{IfExists, sync_directory, write_durably};
 use thiserror::Error;
 
+/// Why the journal couldn't be opened or written.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum JournalError {
+    /// A file operation, named by `step`, failed.
     #[error("can't {step} the journal {}: {source}", path.display())]
     Io { step: &'static str, path: PathBuf, source: io::Error },
+    /// Another process holds the journal's lock.
     #[error(
         "another process uses the journal {}: run only one signer for each data directory",
         path.display()
     )]
     InUse { path: PathBuf },
-    /// Corruption that no crash explains. Stop and ask an operator.
+    /// The file has damage that a crash can't explain. This needs an operator.
     #[error(
         "the journal {} is corrupt at byte {offset}: {what}. Don't repair it by hand",
         path.display()
     )]
     Corrupt { path: PathBuf, offset: usize, what: &'static str },
-    /// A write failed, now or earlier, so nobody knows what is on disk.
+    /// This or an earlier write failed, so the state on disk is unknown.
     #[error("the journal stopped after a failed write ({0}): restart the signer")]
     Stopped(String),
-    /// A bug.
+    /// A record couldn't be serialized, which indicates a bug.
     #[error("can't encode a record as JSON: {0}")]
     Record(serde_json::Error),
 }
 
-/// What [`Journal::replace`] writes before it is complete.
+/// The temporary file that [`Journal::replace`] writes and then renames.
 const DRAFT: &str = ".journal.draft";
 
-/// An incomplete write that was removed. Log it: it is normal only after a crash or power cut.
+/// An incomplete final write that was truncated. Callers should log it, because it is expected only
+/// after a crash or power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TornWrite {
-    /// The file's new length.
+    /// The file's length after truncation.
     pub offset: usize,
     /// The number of removed bytes.
     pub bytes: usize,
 }
 
+/// The result of [`Journal::open`].
 pub struct OpenedJournal<R> {
+    /// The journal, locked and ready for appends.
     pub journal: Journal,
-    /// Oldest first.
+    /// All records, oldest first.
     pub records: Vec<R>,
+    /// The torn write that was truncated, if any.
     pub cut: Option<TornWrite>,
 }
 
-/// An open journal. Threads can share it by reference.
+/// An open, exclusively locked journal. Threads can append concurrently through a shared reference.
 pub struct Journal {
     path: PathBuf,
     state: Mutex<State>,
+    /// Notified after each write, whether it succeeded or failed.
     written: Condvar,
 }
 
 struct State {
-    /// `None` while a thread writes to it, and after a failed write.
+    /// `None` while a thread is writing to it, and after a failed write.
     file: Option<File>,
     /// Encoded records that the next write appends.
     queued: Vec<String>,
@@ -91,8 +103,10 @@ struct State {
 }
 
 impl Journal {
-    /// Creates an empty journal. Refuses if the file exists. [`Journal::open`] never creates one,
-    /// so a lost file isn't mistaken for a new signer.
+    /// Creates an empty journal, failing if the file exists.
+    ///
+    /// [`Journal::open`] never creates one, so that a lost journal isn't mistaken for a new
+    /// signer's.
     pub fn create(path: &Path) -> Result<(), JournalError> {
         write_durably(path, b"", IfExists::Keep).map_err(|error| JournalError::Io {
             step: "create",
@@ -101,7 +115,12 @@ impl Journal {
         })
     }
 
-    /// Opens and locks a journal, reads it, and removes an incomplete last write.
+    /// Opens, locks and reads a journal, truncating a torn final write.
+    ///
+    /// # Errors
+    ///
+    /// [`JournalError::InUse`] if another process has it open. [`JournalError::Corrupt`] if it is
+    /// damaged, or a record doesn't deserialize as `R`.
     pub fn open<R: DeserializeOwned>(path: &Path) -> Result<OpenedJournal<R>, JournalError> {
         let io_error =
             |step| move |source| JournalError::Io { step, path: path.to_owned(), source };
@@ -114,7 +133,7 @@ impl Journal {
             }
             Err(TryLockError::Error(source)) => return Err(io_error("lock")(source)),
         }
-        // Another process may have replaced the file between the two calls.
+        // Another process may have replaced the file between opening and locking.
         let is_same =
             file.metadata().and_then(|metadata| Ok(metadata.ino() == fs::metadata(path)?.ino()));
         if !is_same.map_err(io_error("read"))? {
@@ -155,14 +174,17 @@ impl Journal {
         Ok(OpenedJournal { journal, records, cut })
     }
 
-    /// Replaces all records with `records`, and repeats the last one. After a crash the file has either
-    /// the old or the new ones. After an error, open it again.
+    /// Atomically replaces all records with `records`, plus a duplicate of the last one. Does
+    /// nothing if `records` is empty.
+    ///
+    /// After a crash, the file holds either the old or the new records. After an error, reopen the
+    /// journal.
     pub fn replace<R: Serialize>(&mut self, records: &[R]) -> Result<(), JournalError> {
         let lines = encode(records)?;
         let Some(last) = lines.last().cloned() else { return Ok(()) };
         let written = count(lines.len()).saturating_add(1);
-        // Opening the file removes a corrupt last write, because it looks like a crash. So the last
-        // write has only the repetition, and no record can get lost that way.
+        // `open` treats a corrupt final write as torn and drops it. Making that write a mere
+        // duplicate ensures that no record can be lost this way.
         let bytes = [line::write(&lines, 1, 1), line::write(&[last], written, 2)].concat();
         let path = self.path.clone();
         let io_error = |source| JournalError::Io { step: "compact", path: path.clone(), source };
@@ -173,7 +195,7 @@ impl Journal {
         let mut options = OpenOptions::new();
         options.read(true).append(true).create_new(true).mode(0o600);
         let mut file = options.open(&draft).map_err(io_error)?;
-        // Nobody else can open it before it is locked.
+        // Lock before the rename, so that no other process can take the new journal.
         file.lock().map_err(io_error)?;
         file.write_all(&bytes).and_then(|()| file.sync_all()).map_err(io_error)?;
         fs::rename(&draft, &path).map_err(io_error)?;
@@ -187,8 +209,12 @@ impl Journal {
         Ok(())
     }
 
-    /// Appends `records` in order and returns when they are on disk. After a crash either all or
-    /// none of them are there.
+    /// Appends `records` in order and blocks until they are durable. After a crash, either all or
+    /// none of them are present.
+    ///
+    /// # Errors
+    ///
+    /// [`JournalError::Stopped`] if this or any earlier write failed.
     pub fn append_durable<R: Serialize>(&self, records: &[R]) -> Result<(), JournalError> {
         let lines = encode(records)?;
         let mut state = self.lock();
@@ -206,18 +232,18 @@ impl Journal {
         Ok(())
     }
 
-    /// Fails if a write has failed, because then nobody knows what is on disk.
+    /// Fails if any write has failed, because the state on disk is then unknown.
     pub fn running(&self) -> Result<(), JournalError> {
         self.lock().running()
     }
 
-    /// The number of records on disk.
+    /// Returns the number of records on disk.
     pub fn durable(&self) -> u64 {
         self.lock().durable
     }
 
-    /// Writes the queued records of all callers. The lock is released meanwhile, so that others
-    /// can queue for the next write.
+    /// Writes and syncs the queued records of all callers. Releases the lock during the I/O, so
+    /// that other callers can queue for the next write.
     fn write_queued<'a>(
         &'a self,
         mut state: MutexGuard<'a, State>,
@@ -236,7 +262,7 @@ impl Journal {
                 state.batch = batch;
                 state.file = Some(file);
             }
-            // It isn't retried, because a second sync may succeed although the first one lost data.
+            // Never retried: a second fsync may succeed even though the first one lost data.
             Err(error) => state.stopped = Some(error.to_string()),
         }
         self.written.notify_all();
@@ -265,8 +291,8 @@ impl State {
 }
 
 impl Drop for State {
-    /// Closing the file isn't enough: a child process that another thread is spawning shares the lock until its exec
-    /// (flock(2)).
+    /// Unlocks explicitly. Closing the file isn't enough, because a child process that another
+    /// thread is spawning shares the lock until it calls `exec` (see flock(2)).
     fn drop(&mut self) {
         if let Some(Err(error)) = self.file.as_ref().map(File::unlock) {
             tracing::warn!(%error, "the journal stays locked until its file is closed");

@@ -1,10 +1,12 @@
-//! The signer's own copy of the log, in the export format (`strongroom_eventlog::export`), so that
-//! auditors can check it. It only becomes shorter than the journal's head if a quorum gave up its
-//! last entries.
+//! The signer's own copy of the event log on disk, maintained by [`crate::follower`].
 //!
-//! The order matters: verify and apply the received entries, [`LogCopy::commit`], record the new
-//! head in the journal, and only then respond. Nothing after the journal's head was acknowledged, so
-//! opening removes what a crash left there incomplete.
+//! It uses the export format ([`strongroom_eventlog::export`]) so that auditors can verify it. The
+//! signer's journal records the *acknowledged* head, which the copy must reach. The copy is only
+//! truncated before that head when a quorum rolls back the log.
+//!
+//! The write order matters: verify and apply the received entries, call [`LogCopy::commit`], record
+//! the new head in the journal, and only then respond. Nothing after the journal's head was
+//! acknowledged, so [`LogCopy::open`] can truncate an entry that a crash left incomplete there.
 
 use std::{
     fs::{File, OpenOptions},
@@ -19,41 +21,46 @@ use strongroom_eventlog::{
 use strongroom_secrets::{IfExists, write_durably};
 use thiserror::Error;
 
-/// The maximum number of entries in a page of the copy.
+/// The maximum number of entries in a page, as returned by [`LogCopy::page_after`].
 const PAGE_ENTRIES: u64 = 512;
-/// A page ends with the entry that makes it longer than this, so that it fits into one message.
+/// A page ends with the entry that takes it past this size, so that it fits in one message.
 const MAX_PAGE_BYTES: u64 = 2 * 1024 * 1024;
 
+/// Why the log copy couldn't be opened, extended or read.
+#[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Debug, Error)]
 pub enum LogCopyError {
+    /// A file operation, named by `step`, failed.
     #[error("can't {step} the log copy {}: {source}", path.display())]
     Io { step: &'static str, path: PathBuf, source: io::Error },
+    /// An entry doesn't extend the hash chain.
     #[error(transparent)]
     Chain(#[from] ChainError),
+    /// An entry couldn't be read or written in the export format.
     #[error(transparent)]
     Export(#[from] ExportError),
-    /// Corrupt: the file was lost, or replaced by an older copy.
+    /// The copy ends before the acknowledged head: it was lost or replaced with an older one.
     #[error(
         "the log copy ends at entry {}, but the journal acknowledged {}: don't use either, and ask \
          an operator",
         actual.position, acknowledged.position
     )]
     Short { actual: Head, acknowledged: Head },
-    /// Corrupt: the file belongs to another log.
+    /// The copy differs at the acknowledged head, so it belongs to a different log.
     #[error(
         "the log copy has leaf {} at entry {}, but the journal acknowledged {}",
         actual.leaf, actual.position, acknowledged.leaf
     )]
     Forked { actual: Head, acknowledged: Head },
-    /// The caller refused an entry of the file.
+    /// The callback passed to [`LogCopy::open`] rejected an entry.
     #[error("entry {position} of the log copy is invalid: {why}")]
     RefusedEntry { position: u64, why: String },
-    /// A write failed earlier, so nobody knows what is on disk.
+    /// An earlier write failed, so the state on disk is unknown.
     #[error("the log copy stopped after a failed write: check the disk, and restart the signer")]
     Stopped,
 }
 
-/// The open copy. The journal's lock keeps other processes away from it.
+/// An open log copy. It takes no lock of its own: the journal's lock excludes other processes.
 pub struct LogCopy {
     path: PathBuf,
     file: File,
@@ -65,13 +72,13 @@ pub struct LogCopy {
     stopped: bool,
 }
 
-/// The places of some entries in the file, so that a page is found without reading everything before it.
+/// A sparse index of file offsets, so that a page can be read without scanning from the start.
 #[derive(Default)]
 struct Offsets {
-    /// The beginning of the first entry, and of every [`PAGE_ENTRIES`]th one after it.
+    /// The offset of the first entry and of every [`PAGE_ENTRIES`]th entry after it.
     pages: Vec<u64>,
     entries: u64,
-    /// The end of the last entry.
+    /// The offset at which the last entry ends.
     end: u64,
 }
 
@@ -85,21 +92,28 @@ impl Offsets {
     }
 }
 
+/// The result of [`LogCopy::open`].
 pub struct OpenedLogCopy {
+    /// The verified copy, ready for more entries.
     pub copy: LogCopy,
-    /// The number of bytes that were removed after the journal's head.
+    /// How many bytes of incomplete, unacknowledged data were truncated.
     pub cut: u64,
 }
 
 impl LogCopy {
-    /// Creates an empty copy. Refuses if the file exists.
+    /// Creates an empty copy, failing if the file exists.
     pub fn create(path: &Path) -> Result<(), LogCopyError> {
         let created = write_durably(path, b"", IfExists::Keep).map_err(io::Error::other);
         created.map_err(failure("create", path))
     }
 
-    /// Verifies the whole file and compares it with the head that the journal acknowledged. Calls
-    /// `apply` with each entry, its leaf and its payload.
+    /// Verifies the whole file's hash chain, calling `apply` with each entry, its leaf hash and its
+    /// payload. An invalid tail after `acknowledged` is truncated.
+    ///
+    /// # Errors
+    ///
+    /// [`LogCopyError::Short`] or [`LogCopyError::Forked`] if the copy doesn't contain the
+    /// `acknowledged` head. [`LogCopyError::RefusedEntry`] if `apply` fails.
     pub fn open(
         path: &Path,
         acknowledged: Head,
@@ -120,7 +134,8 @@ impl LogCopy {
             };
             let entry = match verified {
                 Ok(entry) => entry,
-                // A crash left this entry incomplete. The journal never acknowledged it, so it is removed below.
+                // Torn by a crash. The journal never acknowledged this entry, so it is truncated
+                // below.
                 Err(_incomplete) if chain.head().position >= acknowledged.position => break,
                 Err(corruption) => return Err(corruption),
             };
@@ -145,8 +160,11 @@ impl LogCopy {
         Ok(OpenedLogCopy { copy, cut })
     }
 
-    /// Removes everything after the entry `last`, unless the next entry has the payload `continued`.
-    /// Returns the number of removed bytes. Can be repeated after a crash.
+    /// Removes everything after the entry `last` for a rollback, and returns the number of bytes
+    /// removed.
+    ///
+    /// Does nothing if the next entry's payload is `continued` (the rollback entry itself), so it
+    /// is safe to repeat after a crash.
     pub fn truncate(path: &Path, last: Position, continued: &[u8]) -> Result<u64, LogCopyError> {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
@@ -170,26 +188,27 @@ impl LogCopy {
         Ok(cut)
     }
 
-    /// Fails if a write has failed, because then nobody knows what is on disk.
+    /// Fails if any write has failed, because the state on disk is then unknown.
     pub const fn running(&self) -> Result<(), LogCopyError> {
         if self.stopped { Err(LogCopyError::Stopped) } else { Ok(()) }
     }
 
-    /// The last verified entry, on disk or not.
+    /// Returns the last verified entry, whether committed or not.
     pub fn head(&self) -> Head {
         self.chain.head()
     }
 
-    /// Verifies the next entry and keeps it in memory until [`Self::commit`]. An invalid entry
-    /// changes nothing. If the caller refuses the entry afterwards, drop the copy and open it
-    /// again.
+    /// Verifies the next entry's hashes and stages it in memory until [`Self::commit`].
+    ///
+    /// An invalid entry changes nothing. Staging can't be undone: a caller that rejects the entry
+    /// afterwards must drop the copy and reopen it.
     pub fn verify<'a>(
         &mut self,
         entry: &'a [u8],
         payload: &[u8],
     ) -> Result<EntryRef<'a>, LogCopyError> {
         self.running()?;
-        // Verified entries contain no newline, but a payload could.
+        // The file is line-based. A verified entry contains no newline, but a payload could.
         if payload.contains(&b'\n') {
             return Err(ExportError::Newline { line: 0 }.into());
         }
@@ -205,7 +224,8 @@ impl LogCopy {
         Ok(parsed)
     }
 
-    /// Reads a page of the entries on disk, beginning after the first `after`. It is empty only at the end.
+    /// Reads a page of committed entries, starting after position `after`. It is empty only at the
+    /// end of the log.
     pub(crate) fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
         let index = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
         let Some(offset) = self.offsets.pages.get(index) else { return Ok(Vec::new()) };
@@ -226,8 +246,8 @@ impl LogCopy {
         Ok(page)
     }
 
-    /// Writes all verified entries to disk. Returns the head that the journal may acknowledge.
-    /// After a crash, opening keeps the complete ones.
+    /// Writes and syncs all staged entries, and returns the head that the journal may acknowledge.
+    /// If a crash interrupts this, [`Self::open`] keeps the complete entries.
     pub fn commit(&mut self) -> Result<Head, LogCopyError> {
         self.running()?;
         let staged = std::mem::replace(&mut self.staged, ExportWriter::new(Vec::new())).finish()?;
@@ -235,7 +255,7 @@ impl LogCopy {
             return Ok(self.head());
         }
         if let Err(source) = self.file.write_all(&staged).and_then(|()| self.file.sync_data()) {
-            // It isn't retried, because a second sync may succeed although the first one lost data.
+            // Never retried: a second fsync may succeed even though the first one lost data.
             self.stopped = true;
             return Err(failure("append to", &self.path)(source));
         }
@@ -243,7 +263,7 @@ impl LogCopy {
     }
 }
 
-/// The length of an entry and its payload. Each of the two lines ends with a line break.
+/// Returns the size of an entry and its payload on disk, including both newlines.
 fn bytes_on_disk(entry: &[u8], payload: &[u8]) -> u64 {
     let bytes = entry.len().saturating_add(payload.len()).saturating_add(2);
     u64::try_from(bytes).unwrap_or(u64::MAX)

@@ -1,4 +1,5 @@
-//! A cosigner's key in an encrypted file. Only its words can restore it.
+//! Stores a standalone multisig cosigner's key in a passphrase-encrypted file, for the
+//! `strongroom-signer offline` commands. The mnemonic is the key's only backup.
 
 use std::path::Path;
 
@@ -6,13 +7,16 @@ use strongroom_secrets::{IfExists, SealError, Sealer, Secret, SecretText, hd::Se
 
 use crate::{Failure, cosigner::Cosigner};
 
-/// The file in the key's directory.
+/// The key file's name within its directory.
 const FILE: &str = "offline-key.sealed";
 
+/// The encryption context of [`FILE`].
 const CONTEXT: &str = "strongroom/offline-key/v1";
 
-/// Stores the key of these words encrypted in `directory`, which is created if missing. After a crash, remove the
-/// directory and start again.
+/// Encrypts the mnemonic's entropy into `directory`, which is created if missing, and returns its
+/// key.
+///
+/// This isn't atomic: after a crash, remove the directory and start again.
 pub fn store_key(
     directory: &Path,
     passphrase: &Secret,
@@ -28,12 +32,13 @@ pub fn store_key(
     Ok(key_of(mnemonic))
 }
 
+/// Decrypts the key that [`store_key`] wrote to `directory`.
 pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
     let sealer = Sealer::open(directory, passphrase)?;
     Ok(key_of(&SeedPhrase::from_entropy(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
 }
 
-/// The BIP 39 passphrase is empty, so the words are enough to restore the key.
+/// Derives the key with an empty BIP 39 passphrase, so that the mnemonic alone restores it.
 fn key_of(mnemonic: &SeedPhrase) -> Cosigner {
     Cosigner::from_seed(mnemonic.seed(&SecretText::new(String::new())))
 }

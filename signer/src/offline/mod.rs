@@ -1,5 +1,8 @@
-//! A cosigner's key on an air-gapped host, in a file. It signs PSBTs of
-//! multisig wallets after its owner has read them, and doesn't follow a log.
+//! A standalone multisig cosigner on an air-gapped host, used by the `strongroom-signer offline`
+//! commands.
+//!
+//! Its key is kept in an encrypted file, and it signs PSBTs after its owner has reviewed them.
+//! Unlike an air-gapped signer ([`crate::airgap`]), it doesn't follow the log.
 
 mod key;
 mod proving;

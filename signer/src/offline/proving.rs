@@ -1,5 +1,8 @@
-//! The message of a proof of possession, as a file for a cosigner. It is computed again from its fields,
-//! and must be equal. So the cosigner can't sign another text.
+//! Parses the proof-of-possession message that a standalone cosigner receives as a file.
+//!
+//! Signing this message shows that the cosigner still holds its key. The parser rebuilds the
+//! message from its fields and requires it to match the file, so the cosigner can't be tricked into
+//! signing any other text.
 
 use std::str::FromStr;
 
@@ -8,17 +11,20 @@ use strongroom_domain::{Bytes, KeyId, LogId, approval_message};
 
 use crate::Failure;
 
-/// The error for any other text.
+/// The error for any text that isn't such a message.
 const NOT_A_MESSAGE: &str = "this is not the message of a proof of possession: use the unchanged file \
                                from `strongroom key proof export`";
 
-/// A message that was checked.
+/// A validated proof-of-possession message for a multisig key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProofOfPossessionMessage {
+    /// The multisig key to prove.
     pub key: KeyId,
-    /// The epoch of the key's shares.
+    /// The key's epoch, from the message's `Shares:` line.
     pub epoch: u32,
+    /// The wallet's descriptor, which the message gives as the public key.
     pub descriptor: Descriptor,
+    /// The exact text to sign.
     pub message: String,
 }
 
@@ -33,7 +39,7 @@ impl FromStr for ProofOfPossessionMessage {
             hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NOT_A_MESSAGE)?;
         let message =
             approval_message::proof_of_possession(log, key, epoch, &Bytes(public.clone()));
-        // An editor may have changed the last line break.
+        // An editor may have changed the trailing newline.
         if message.trim_end() != text.trim_end() {
             return Err(NOT_A_MESSAGE.into());
         }
@@ -45,6 +51,7 @@ impl FromStr for ProofOfPossessionMessage {
     }
 }
 
+/// Parses the value on the first line that starts with `name`.
 fn field<T: FromStr>(text: &str, name: &str) -> Result<T, &'static str> {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     line.and_then(|line| line.trim().parse().ok()).ok_or(NOT_A_MESSAGE)

@@ -1,5 +1,5 @@
-//! The summary of a transaction that a user reads before a cosigner's key signs, and the text
-//! that they type to agree.
+//! The transaction summary that a standalone cosigner's owner reviews before signing a PSBT, and
+//! the confirmation that they must type to approve it.
 
 use std::fmt::Write as _;
 
@@ -10,16 +10,17 @@ use strongroom_chains::bitcoin::{
 };
 use strongroom_domain::{Amount, Network};
 
+/// A human-readable summary of an unsigned multisig transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Review {
-    /// All outputs, the change and the fee.
+    /// The text to display: every payment, the change and the fee.
     pub text: String,
-    /// What the user must type: the amount that leaves the wallet, and the fee.
+    /// What the user must type: the total paid to others, if any, and the fee.
     pub confirmation: String,
 }
 
 impl Review {
-    /// Fails if an output has no address, or if amounts are invalid.
+    /// Summarizes a transaction. Fails if an output has no address or an amount is invalid.
     pub fn from_transaction(unsigned: &UnsignedTx) -> Result<Self, Failure> {
         let descriptor = unsigned.descriptor();
         let mut text = String::new();
@@ -58,7 +59,7 @@ impl Review {
     }
 }
 
-/// The amount with all decimals, and the currency's symbol.
+/// Formats an amount with all decimals and the native asset's symbol.
 fn format_amount(network: Network, amount: Amount) -> String {
     format!("{} {}", amount.with_decimals(network.decimals()), network.symbol())
 }

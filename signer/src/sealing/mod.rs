@@ -1,13 +1,15 @@
-//! Encrypts messages between signers. The server carries them, but can't read or change them, or
-//! use them for another receiver, round or session.
+//! Authenticated encryption of the private messages that signers exchange in MPC protocols.
 //!
-//! The encryption is NaCl's box with HChaCha20 and ChaCha20-Poly1305 over X25519. Both keys are
-//! static, so a message also proves its sender. The box has no associated data. So the SHA-256 of
-//! the context is stored in the first 32 encrypted bytes, and compared on decryption. Encoding:
-//! random nonce (24 bytes) ‖ box.
+//! The server relays these messages, but can't read or modify them, or replay them for another
+//! receiver, round or session.
 //!
-//! A message can be decrypted several times. The protocols above make sure that no session runs
-//! twice.
+//! The construction is NaCl's box with X25519, HChaCha20 and ChaCha20-Poly1305. Both keys are
+//! static, so a message also authenticates its sender. The box has no associated data, so the
+//! SHA-256 of the [`MessageContext`] forms the first 32 bytes of the plaintext and is compared
+//! after decryption. The encoding is a random nonce (24 bytes) ‖ box.
+//!
+//! There is no replay protection within one context. The calling protocols ensure that no session
+//! runs twice.
 
 use crypto_box::{
     ChaChaBox, Nonce, PublicKey, SecretKey,
@@ -20,35 +22,42 @@ use subtle::ConstantTimeEq;
 use thiserror::Error;
 use uuid::Uuid;
 
-/// Begins the digest of each context, so that no digest for another purpose equals it.
+/// Domain separator for the context digest.
 const DOMAIN: &[u8] = b"strongroom/sealed-letter/v1";
 const NONCE_BYTES: usize = 24;
 const DIGEST_BYTES: usize = 32;
 
-/// What a message is bound to.
+/// The context to which a message is bound. Decryption requires the same context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageContext<'a> {
-    /// The protocol and its purpose, such as `ceremony/frost-ed25519/1`.
+    /// The purpose and protocol, such as `ceremony/frost-ed25519/1`.
     pub protocol: &'a str,
+    /// The ID of the ceremony or signing session.
     pub session: Uuid,
+    /// The round in which the message is sent.
     pub round: u16,
+    /// The sending signer's ID.
     pub sender: Uuid,
+    /// The receiving signer's ID.
     pub receiver: Uuid,
 }
 
+/// Why a key couldn't be parsed, or a message couldn't be encrypted or decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum MessageError {
-    /// Not 32 bytes, or a point outside of the prime-order group.
+    /// The public key isn't 32 bytes long, or isn't a point of prime order.
     #[error("not an X25519 public key of prime order")]
     PublicKey,
-    #[error("an X25519 secret key has 32 bytes")]
+    /// The secret key isn't 32 bytes long.
+    #[error("an X25519 secret key must be 32 bytes long")]
     SecretKey,
-    /// Wrong sender, receiver, session or round, or the message was changed.
+    /// The sender, receiver or context is wrong, or the message was modified.
     #[error(
         "the message can't be decrypted: it is from another sender, for another receiver or \
          session, or it was changed"
     )]
     Refused,
+    /// The cipher failed to encrypt the message.
     #[error("the message can't be encrypted")]
     Sealing,
 }
@@ -61,8 +70,8 @@ pub struct SealingKey(SecretKey);
 pub struct SealingPublic(PublicKey);
 
 impl SealingPublic {
-    /// Refuses points of small order, whose shared secret everybody knows, and points outside of
-    /// the prime-order group.
+    /// Parses a public key. Rejects small-order points, whose shared secret is predictable, and any
+    /// other point outside the prime-order subgroup.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
         let bytes: [u8; 32] = bytes.try_into().map_err(|_length| MessageError::PublicKey)?;
         let point = MontgomeryPoint(bytes).to_edwards(0).ok_or(MessageError::PublicKey)?;
@@ -72,16 +81,19 @@ impl SealingPublic {
         Ok(Self(PublicKey::from_bytes(bytes)))
     }
 
+    /// Returns the 32-byte X25519 encoding.
     pub fn to_bytes(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
 }
 
 impl SealingKey {
+    /// Generates a key from the operating system's random number generator.
     pub fn generate() -> Self {
         Self(SecretKey::generate(&mut OsRng))
     }
 
+    /// Parses a 32-byte secret key.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
         SecretKey::from_slice(bytes).map(Self).map_err(|_length| MessageError::SecretKey)
     }
@@ -90,11 +102,12 @@ impl SealingKey {
         Secret::new(self.0.to_bytes().to_vec())
     }
 
+    /// Returns the corresponding public key.
     pub fn public(&self) -> SealingPublic {
         SealingPublic(self.0.public_key())
     }
 
-    /// Encrypts `message` for `receiver`.
+    /// Encrypts `message` for `receiver`, bound to `context`.
     pub fn seal(
         &self,
         receiver: &SealingPublic,
@@ -134,8 +147,8 @@ impl SealingKey {
     }
 }
 
-/// SHA-256 over the domain and all fields, each preceded by its length (u64, big-endian), so that
-/// different contexts have different encodings.
+/// Hashes the domain separator and all fields with SHA-256. Each is prefixed with its length (u64,
+/// big-endian), which makes the encoding unambiguous.
 fn digest(context: &MessageContext<'_>) -> [u8; DIGEST_BYTES] {
     let round = context.round.to_be_bytes();
     let fields: [&[u8]; 6] = [

@@ -1,6 +1,8 @@
-//! Participants that cheated in a session with this signer. This signer doesn't use the same shares of
-//! threshold ECDSA with them again, because each further attempt would reveal more of its share. It
-//! doesn't wait for the log, which the server writes.
+//! Local bans of participants that cheated in an MPC signing session with this signer.
+//!
+//! In threshold ECDSA, each further session with a cheater would leak more of this signer's share.
+//! The signer therefore refuses to use the same shares with it again. The ban is recorded in the
+//! signer's own journal, without waiting for the log, which the server controls.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId};
@@ -8,24 +10,27 @@ use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId};
 use super::{JournalRecord, SigningHistory};
 use crate::journal::JournalError;
 
-/// A participant that this signer doesn't sign with until the key has new shares.
+/// A participant that this signer refuses to sign with until the key has new shares.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BannedParticipant {
+    /// The key that the session used.
     pub key: KeyId,
-    /// The epoch of the shares.
+    /// The generation of the key's shares to which the ban applies.
     pub epoch: u32,
+    /// The signer that cheated.
     pub participant: SignerId,
 }
 
 impl SigningHistory {
-    /// Bans a participant. Other requests see the ban at once, and it is on disk when this returns.
+    /// Bans a participant. The ban applies to other requests immediately, and is durable when this
+    /// returns.
     pub fn ban(&self, banned: BannedParticipant) -> Result<(), JournalError> {
         self.lock().banned.insert(banned);
         self.journal.append_durable(&[JournalRecord::Banned(banned)])
     }
 
-    /// Fails if one of the participants is banned for these shares.
+    /// Fails if any of `participants` is banned for this key and epoch.
     pub(crate) fn require_unbanned<'a>(
         &self,
         key: KeyId,

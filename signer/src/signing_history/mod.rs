@@ -1,9 +1,14 @@
-//! Remembers which attempts this signer may have signed, and which checkpoints it cosigned. An
-//! attempt is recorded on disk before a key is used, and stays recorded while its transfer is
-//! unfinished. Two attempts of a transfer are only accepted if at most one of them can take effect.
+//! The signer's durable record of what it may have signed or cosigned, kept in its
+//! [`crate::journal`].
 //!
-//! The same journal has *marks*, which say by when entries had arrived at this signer
-//! (`crate::arrivals`). They are written now and then, together with the last verified entry.
+//! This prevents double payments even if the log is rolled back. An *attempt* (one candidate
+//! transaction of a transfer) is recorded before any key is used, and is tracked while its transfer
+//! is unfinished. A second attempt of the transfer is accepted only if at most one of the two can
+//! take effect on chain. An *abstention* is a promise never to sign a transfer's payment.
+//!
+//! The journal also records the *acknowledged* head, which the log copy must reach. With it go
+//! periodic *marks*, each stating that all entries up to a position had arrived by a given time
+//! ([`crate::arrivals`]).
 
 mod bans;
 mod offline_sessions;
@@ -29,30 +34,31 @@ use crate::{
 pub use bans::BannedParticipant;
 pub use offline_sessions::FinishedOfflineSession;
 
-/// A line of the journal. The names are stored.
+/// One record of the journal. The variant names are part of the on-disk format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum JournalRecord {
-    /// The log was verified up to this entry, and the copy is on disk.
+    /// The log was verified up to this entry, and the log copy is durable up to it.
     Verified(Head),
     /// This attempt may have been signed.
     MaybeSigned(MaybeSigned),
-    /// The signer promised not to sign a payment of this transfer. It still signs a cancellation.
+    /// The signer promised not to sign a payment of this transfer. It may still sign a
+    /// cancellation.
     Abstained(TransferId),
     /// This checkpoint may have been cosigned.
     Cosigned(CosignedTree),
-    /// A quorum decided that the log continues from an earlier entry. Verified and cosigned entries
-    /// after it are given up. Recorded attempts and abstentions stay.
+    /// A quorum rolled the log back to an earlier entry. Later verified and cosigned entries are
+    /// abandoned, but recorded attempts and abstentions remain.
     RolledBack(LogRolledBack),
-    /// When an entry that starts a waiting time arrived.
+    /// The arrival time of an entry that starts a waiting period.
     Arrived(Arrival),
-    /// A participant cheated. This signer doesn't use these shares with it any more.
+    /// A participant cheated, so this signer no longer uses these shares with it.
     Banned(BannedParticipant),
-    /// When entries had arrived at the latest. Written before the head that it is about.
+    /// An upper bound on when entries arrived. Written before the head that it refers to.
     Marked(ArrivalMark),
-    /// Custodians visited this offline signer, and may have taken its responses.
+    /// This air-gapped signer completed an offline session, whose responses may have left the host.
     OfflineSessionCompleted(FinishedOfflineSession),
-    /// The server's signature for an entry that is on disk.
+    /// The server's signature of an entry that is durable in the log copy.
     SignedHead(SignedHead),
 }
 
@@ -60,9 +66,11 @@ pub enum JournalRecord {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CosignedTree {
-    /// The log's name.
+    /// The log's name, as it appears in checkpoints.
     pub origin: String,
+    /// The number of entries in the tree.
     pub size: u64,
+    /// The Merkle root of those entries.
     pub root: Digest,
 }
 
@@ -70,23 +78,26 @@ pub struct CosignedTree {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MaybeSigned {
+    /// The transfer that the attempt belongs to, which may be a batch.
     pub transfer: TransferId,
-    /// The members of a batch. The attempt counts as one of each, so that none is paid again after the log
-    /// has lost the batch.
+    /// For a batch, its member transfers. The attempt counts as an attempt of each, so that none is
+    /// paid again if the log loses the batch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<TransferId>,
+    /// The attempt's number within its transfer.
     pub attempt: u32,
     /// The exact bytes that may have been signed.
     pub unsigned: Bytes,
-    /// The UTXOs, nonce or new account that the attempt uses. Another attempt must share one of them, or
-    /// wait until this one has expired.
+    /// The UTXOs, nonce or new account that the attempt uses. Another attempt must share one of
+    /// them, or wait until this one has expired.
     pub uses: BTreeSet<ConflictKey>,
-    /// `None` if the attempt never expires.
+    /// When the attempt can no longer take effect. `None` if it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
 }
 
 impl MaybeSigned {
+    /// Returns the transfer itself and any batch members.
     fn transfers(&self) -> impl Iterator<Item = TransferId> {
         std::iter::once(self.transfer).chain(self.members.iter().copied())
     }
@@ -96,7 +107,7 @@ impl MaybeSigned {
     }
 }
 
-/// The signing history of unfinished transfers, and the journal with all records.
+/// The journal, with an in-memory index of the records that requests are checked against.
 pub struct SigningHistory {
     journal: Journal,
     remembered: Mutex<Remembered>,
@@ -106,52 +117,56 @@ pub struct SigningHistory {
     reading: Mutex<Reading>,
 }
 
-/// The shortest time between two marks, in seconds. After a crash, entries after the last mark
-/// count as read at the restart, so their waiting times get longer. More marks would fill the disk.
+/// The minimum interval between marks, in seconds.
+///
+/// After a crash, entries past the last mark count as arriving at the restart, which lengthens
+/// their waiting periods. More frequent marks would fill the disk.
 const MARK_INTERVAL_S: u64 = 10;
 
-/// The shortest time between two marks, in seconds, while no entry arrives that starts a waiting time or counts
-/// towards a limit. Then marks only show whether the clock was set back.
+/// The minimum interval between marks, in seconds, while no new entry starts a waiting period or
+/// counts toward a limit. Marks then serve only to detect a clock that was set back.
 const QUIET_MARK_INTERVAL_S: u64 = 3_600;
 
-/// The last time at which entries were read. The next head in the journal gets a mark with it, if
-/// one is due.
+/// The state that decides which mark and server signature are journaled with the next head.
 #[derive(Default)]
 struct Reading {
-    /// When entries were last read.
+    /// When entries were last received.
     at: Option<Timestamp>,
-    /// The last entry that needs a mark.
+    /// The position of the last entry whose arrival time matters.
     newest: u64,
     /// The last mark that was written.
     marked: Option<ArrivalMark>,
-    /// The server's newest signature for a verified entry.
+    /// The server's latest signature of a verified entry.
     signed_head: Option<SignedHead>,
-    /// The entry of the last signature that was written.
+    /// The entry whose signature was last written to the journal.
     written_signed_head: Option<Head>,
 }
 
-/// The journal's records as far as requests need them. Requests see a change here before it is on disk.
+/// The in-memory index of the journal. Changes can be visible here before they are durable.
 #[derive(Default)]
 struct Remembered {
+    /// The attempts that may have been signed, under their transfer and each batch member.
     by_transfer: BTreeMap<TransferId, Vec<Kept>>,
     /// Transfers for which only a cancellation may be signed.
     abstained: BTreeSet<TransferId>,
     banned: BTreeSet<BannedParticipant>,
-    /// The oldest offline session comes first.
+    /// Oldest first.
     offline_sessions: Vec<FinishedOfflineSession>,
     /// The last verified entry. The log copy on disk must reach it.
     acknowledged: Head,
 }
 
+/// An attempt in the in-memory index.
 struct Kept {
-    /// A batch and its members share it.
+    /// Shared between a batch and its members.
     maybe_signed: Arc<MaybeSigned>,
-    /// Whether the attempt is on disk. Only that of [`MaybeSigned::transfer`] is kept up to date.
+    /// Whether the attempt is on disk. Only kept up to date under [`MaybeSigned::transfer`], not
+    /// under the members.
     durable: bool,
 }
 
-/// An attempt that other requests see already, but that isn't on disk yet. Call
-/// [`SigningHistory::make_durable`] before a key is used.
+/// An attempt that is visible to other requests but may not be on disk yet. Pass it to
+/// [`SigningHistory::make_durable`] before using a key.
 #[must_use = "make it durable before anything is signed"]
 pub struct PendingSigning {
     maybe_signed: MaybeSigned,
@@ -159,12 +174,13 @@ pub struct PendingSigning {
     durable: bool,
 }
 
+/// Why [`SigningHistory::abstain`] failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AbstainError {
-    /// An attempt of the transfer is in the signing history.
+    /// An attempt of the transfer may already have been signed.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The journal can't be written.
+    /// The journal couldn't be written.
     #[error(transparent)]
     Journal(#[from] JournalError),
 }
@@ -177,7 +193,7 @@ impl Remembered {
             .find(|kept| *kept.maybe_signed == *maybe_signed)
     }
 
-    /// Adds an attempt to its transfer and to each member, unless it is there already.
+    /// Indexes an attempt under its transfer and each member, unless it is already present.
     fn keep(&mut self, maybe_signed: MaybeSigned, durable: bool) {
         if self.find(&maybe_signed).is_some() {
             return;
@@ -189,8 +205,8 @@ impl Remembered {
         }
     }
 
-    /// Requests run in parallel, so older heads may come later. The acknowledged head never goes
-    /// back.
+    /// Advances the acknowledged head. It never moves back, although concurrent requests may report
+    /// heads out of order.
     fn acknowledge(&mut self, head: Head) {
         if head.position > self.acknowledged.position {
             self.acknowledged = head;
@@ -199,7 +215,7 @@ impl Remembered {
 }
 
 impl SigningHistory {
-    /// Reads the journal.
+    /// Opens and locks the journal at `path`, and replays its records.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
         let opened = Journal::open::<JournalRecord>(path)?;
         if let Some(cut) = opened.cut {
@@ -223,8 +239,9 @@ impl SigningHistory {
                 JournalRecord::Marked(mark) => known_arrivals.marks.push(mark),
                 JournalRecord::RolledBack(certificate) => {
                     let from = certificate.rollback.from;
-                    // Other entries will follow this one, so what is known about the later ones is void.
-                    // Arrivals don't say where their entries are. Without them, waiting times only get longer.
+                    // Different entries will follow `from`, so discard what is known about the
+                    // later ones. Arrivals carry no position, so all are dropped, which can only
+                    // lengthen waiting periods.
                     known_arrivals.marks.retain(|mark| mark.position <= from.position.get());
                     known_arrivals.arrivals.clear();
                     remembered.acknowledged = from;
@@ -255,8 +272,9 @@ impl SigningHistory {
         })
     }
 
-    /// Replaces the journal's records with those that still matter, if at least `min_unneeded` don't. Attempts
-    /// and promises always matter, because a rollback of the log can reopen every transfer.
+    /// Compacts the journal if at least `min_unneeded` of its records are obsolete.
+    ///
+    /// Attempts and abstentions are never obsolete, because a log rollback can reopen any transfer.
     pub fn compact(mut self, now: Timestamp, min_unneeded: u64) -> Result<Self, JournalError> {
         self.known_arrivals.forget(now);
         let records = self.records();
@@ -267,15 +285,15 @@ impl SigningHistory {
         Ok(self)
     }
 
-    /// The fewest records from which [`Self::open`] reads the same.
+    /// Returns the minimal records from which [`Self::open`] rebuilds the same state.
     fn records(&self) -> Vec<JournalRecord> {
         let remembered = self.lock();
-        // A batch's record names its members, so they need none of their own.
+        // A batch's record lists its members, so they need no records of their own.
         let maybe_signed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
             let own = kept.iter().filter(move |kept| kept.maybe_signed.transfer == *transfer);
             own.map(|kept| MaybeSigned::clone(&kept.maybe_signed))
         });
-        // The rollback comes first, because it takes back what earlier records say.
+        // The rollback must come first, because replaying it discards the state of earlier records.
         let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
         rolled_back
             .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
@@ -296,38 +314,38 @@ impl SigningHistory {
             .collect()
     }
 
-    /// Takes what the journal says about when entries arrived. Only the first call returns it.
+    /// Takes the arrival times that were read from the journal. Later calls return nothing.
     pub(crate) fn take_known_arrivals(&mut self) -> KnownArrivals {
         std::mem::take(&mut self.known_arrivals)
     }
 
-    /// Notes that entries were read at this time, and the last one whose arrival matters. The journal
-    /// records it with the next head.
+    /// Notes that entries were received at `at`, for the mark that is journaled with the next head.
+    /// `newest` is the position of the last entry whose arrival time matters.
     pub fn read(&self, at: Timestamp, newest: u64) {
         let mut reading = self.reading();
         reading.at = Some(at);
         reading.newest = newest;
     }
 
-    /// Keeps the server's signature for the last verified entry. The journal records it with the next head.
+    /// Keeps the server's signature of the last verified entry, to be journaled with the next head.
     pub(crate) fn keep_signed_head(&self, signed_head: SignedHead) {
         self.reading().signed_head = Some(signed_head);
     }
 
-    /// The server's newest signature for a verified entry.
+    /// Returns the server's latest signature of a verified entry.
     pub fn signed_head(&self) -> Option<SignedHead> {
         self.reading().signed_head.clone()
     }
 
-    /// Records that witnesses had cosigned these entries by then. If it is lost in a crash, waiting
-    /// times get longer.
+    /// Durably records that witnesses had cosigned the marked entries by the mark's time. Losing it
+    /// in a crash only lengthens waiting periods.
     pub(crate) fn record_mark(&self, mark: ArrivalMark) -> Result<(), JournalError> {
         self.journal.append_durable(&[JournalRecord::Marked(mark)])
     }
 
-    /// Returns a mark if one is due, the server's signature if it is new, and then the verified head.
-    /// With `is_last` the signer is being
-    /// closed, so its last entries get a mark at once.
+    /// Returns the records that acknowledge `head`: a mark if one is due, the server's signature if
+    /// it is new, and the head itself. `is_last` is set at shutdown, and skips the wait for the
+    /// next mark.
     fn head_records(&self, head: Head, is_last: bool) -> Vec<JournalRecord> {
         let mut reading = self.reading();
         let mark = reading
@@ -351,7 +369,8 @@ impl SigningHistory {
         let mark = mark.filter(is_due);
         reading.marked = mark.or(reading.marked);
         let mut records = mark.map(JournalRecord::Marked).into_iter().collect::<Vec<_>>();
-        // A later entry may not be on disk. After a crash this signer would require an entry that it can't deliver.
+        // A later entry may not be on disk yet. After a crash, this signer would then demand an
+        // entry that it can't supply.
         if let Some(signed) = reading.signed_head.clone()
             && signed.head.position <= head.position
             && reading.written_signed_head != Some(signed.head)
@@ -363,8 +382,8 @@ impl SigningHistory {
         records
     }
 
-    /// Records further arrival times. If they are lost in a crash, waiting times get longer, never
-    /// shorter.
+    /// Durably records arrival times. Losing them in a crash can lengthen waiting periods, but
+    /// never shorten them.
     pub(crate) fn record_arrivals(&self, arrivals: Vec<Arrival>) -> Result<(), JournalError> {
         if arrivals.is_empty() {
             return Ok(());
@@ -373,20 +392,26 @@ impl SigningHistory {
         self.journal.append_durable(&records)
     }
 
-    /// Fails if a write to the journal has failed.
+    /// Fails if an earlier write to the journal has failed.
     pub fn check_writable(&self) -> Result<(), JournalError> {
         self.journal.running()
     }
 
-    /// The last head in the journal. The log copy must reach it.
+    /// Returns the last head in the journal, which the log copy must reach.
     pub fn acknowledged(&self) -> Head {
         self.lock().acknowledged
     }
 
-    /// Records an attempt in memory, so that no other request can record a conflicting
-    /// one. The caller must hold the log's lock, and call [`Self::make_durable`] after releasing
-    /// it. `head` is the last entry and `now` the time when the attempt was checked. With `cancels`
-    /// the attempt is a cancellation, which is allowed after an abstention.
+    /// Records an attempt in memory, so that no concurrent request can record a conflicting one.
+    ///
+    /// The caller must hold the follower's lock, and call [`Self::make_durable`] after releasing
+    /// it. `head` and `now` are the log head and the time at which the attempt was checked.
+    /// `cancels` marks a cancellation, which is allowed even after an abstention.
+    ///
+    /// # Errors
+    ///
+    /// Refuses a payment after an abstention, and any attempt that could take effect in addition to
+    /// an earlier one.
     pub fn note(
         &self,
         maybe_signed: MaybeSigned,
@@ -402,7 +427,7 @@ impl SigningHistory {
         }
         let is_acknowledged = remembered.acknowledged.position >= head.position;
         let earlier = maybe_signed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
-        // The members of a batch share its earlier attempts, and each is compared only once.
+        // A batch's members share its earlier attempts, so compare each attempt only once.
         let mut compared = BTreeSet::new();
         for Kept { maybe_signed: other, .. } in earlier.flatten() {
             if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
@@ -413,15 +438,17 @@ impl SigningHistory {
                 )?;
             }
         }
-        // A repeated request must not fill the disk, so what is there already isn't written again.
+        // Don't write an attempt twice, so that repeated requests can't fill the disk.
         let durable =
             is_acknowledged && remembered.find(&maybe_signed).is_some_and(|kept| kept.durable);
         remembered.keep(maybe_signed.clone(), false);
         Ok(PendingSigning { maybe_signed, head, durable })
     }
 
-    /// Writes an attempt to the journal, with the head at which it was checked. After a crash
-    /// before this returns, nothing was signed, and the same request works again.
+    /// Writes an attempt to the journal, along with the head at which it was checked.
+    ///
+    /// If the signer crashes before this returns, nothing has been signed, and the request can be
+    /// retried.
     pub fn make_durable(&self, pending: PendingSigning) -> Result<(), JournalError> {
         let PendingSigning { maybe_signed, head, durable } = pending;
         if durable {
@@ -433,7 +460,7 @@ impl SigningHistory {
         let mut remembered = self.lock();
         remembered.acknowledge(head);
         let transfer_history = remembered.by_transfer.get_mut(&maybe_signed.transfer);
-        // The entry is gone if the transfer has ended meanwhile.
+        // The attempt is gone if the transfer has ended in the meantime.
         if let Some(kept) =
             transfer_history.into_iter().flatten().find(|kept| *kept.maybe_signed == maybe_signed)
         {
@@ -442,14 +469,17 @@ impl SigningHistory {
         Ok(())
     }
 
-    /// The last cosigned checkpoint. While the caller holds the lock, nobody else can cosign.
+    /// Locks and returns the last cosigned tree. No other request can cosign while the guard is
+    /// held.
     pub fn cosigned(&self) -> MutexGuard<'_, Option<CosignedTree>> {
         // The value only changes after the journal was written, so a poisoned lock is still usable.
         self.cosigned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records on disk that a checkpoint is being cosigned. Call it before the signature leaves.
-    /// `head` is the last verified entry.
+    /// Durably records that a checkpoint is being cosigned. Call it before releasing the
+    /// cosignature.
+    ///
+    /// `last` is the guard from [`Self::cosigned`], and `head` is the last verified entry.
     pub fn cosign(
         &self,
         last: &mut MutexGuard<'_, Option<CosignedTree>>,
@@ -468,26 +498,30 @@ impl SigningHistory {
         Ok(())
     }
 
-    /// The last rollback that this signer's operator accepted.
+    /// Returns the last rollback that this signer's operator accepted.
     pub const fn rolled_back(&self) -> Option<&LogRolledBack> {
         self.rolled_back.as_ref()
     }
 
-    /// Records on disk that the log continues from an earlier entry. The caller has checked the
-    /// certificate. Afterwards it must truncate the log copy and open everything again.
+    /// Durably records a log rollback. The caller must have verified the certificate, and must then
+    /// truncate the log copy and reopen both files.
     pub fn roll_back(self, certificate: &LogRolledBack) -> Result<(), JournalError> {
         self.journal.append_durable(&[JournalRecord::RolledBack(certificate.clone())])
     }
 
-    /// Records how far the log was verified.
+    /// Durably records that the log was verified up to `head`. Called at shutdown.
     pub fn acknowledge(&self, head: Head) -> Result<(), JournalError> {
         self.journal.append_durable(&self.head_records(head, true))?;
         self.lock().acknowledge(head);
         Ok(())
     }
 
-    /// Promises on disk never to sign a payment of a transfer. Refuses if an attempt is in the signing history,
-    /// because then a signature may exist.
+    /// Durably records a promise never to sign a payment of the transfer.
+    ///
+    /// # Errors
+    ///
+    /// [`AbstainError::Refused`] if an attempt is in the signing history, because a signature may
+    /// then exist.
     pub fn abstain(&self, transfer: TransferId) -> Result<(), AbstainError> {
         {
             let mut remembered = self.lock();
@@ -495,14 +529,14 @@ impl SigningHistory {
                 let reason = "an attempt of the transfer is in the signing history, so a signature may exist";
                 return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason).into());
             }
-            // Inserted before it is on disk, so that parallel requests see it.
+            // Inserted before it is durable, so that concurrent requests see it.
             remembered.abstained.insert(transfer);
         }
         self.journal.append_durable(&[JournalRecord::Abstained(transfer)])?;
         Ok(())
     }
 
-    /// Whether exactly these bytes were recorded for the transfer and may have been signed.
+    /// Returns whether exactly these bytes are durably recorded as an attempt of the transfer.
     pub(crate) fn may_have_signed(&self, transfer: TransferId, unsigned: &Bytes) -> bool {
         let remembered = self.lock();
         let kept = remembered.by_transfer.get(&transfer);
@@ -511,7 +545,7 @@ impl SigningHistory {
             .any(|kept| kept.durable && kept.maybe_signed.unsigned == *unsigned)
     }
 
-    /// Forgets transfers that have ended.
+    /// Evicts ended transfers from memory. Their records stay in the journal.
     pub fn forget(&self, transfers: impl IntoIterator<Item = TransferId>) {
         let mut remembered = self.lock();
         for transfer in transfers {
@@ -520,7 +554,7 @@ impl SigningHistory {
         }
     }
 
-    /// Forgets all transfers except those that are `alive`.
+    /// Evicts from memory every transfer for which `alive` returns `false`.
     pub fn retain(&self, alive: impl Fn(TransferId) -> bool) {
         let mut remembered = self.lock();
         remembered.by_transfer.retain(|transfer, _| alive(*transfer));
@@ -532,12 +566,13 @@ impl SigningHistory {
     }
 
     fn lock(&self) -> MutexGuard<'_, Remembered> {
-        // Code under the lock can't leave it half changed, so a poisoned lock is still usable.
+        // Code under the lock can't leave the state inconsistent, so a poisoned lock is still
+        // usable.
         self.remembered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// When the record was written, at the earliest.
+/// Returns a lower bound on when the record was written.
 const fn time_of(record: &JournalRecord) -> Timestamp {
     match record {
         JournalRecord::Arrived(arrival) => arrival.starts_at,

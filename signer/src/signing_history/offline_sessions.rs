@@ -1,5 +1,8 @@
-//! Custodians' signing sessions with this signer, if it is offline. If the log has an offline session that is missing here,
-//! the disk is an older copy, which has forgotten what the signer may have signed.
+//! The journal's record of an air-gapped signer's offline signing sessions, used to detect a stale
+//! disk.
+//!
+//! If the log contains a session that is missing here, the disk is an older copy and lacks some of
+//! what the signer may have signed.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Bytes, Timestamp};
@@ -11,16 +14,18 @@ use crate::{airgap::changes::ApprovalRules, journal::JournalError};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FinishedOfflineSession {
+    /// The session's sequence number for this signer, starting at 1.
     pub number: u32,
+    /// When the session was completed, by this signer's clock.
     pub at: Timestamp,
-    /// This signer's signature of the responses.
+    /// This signer's signature of the session and its responses.
     pub signature: Bytes,
-    /// The policy and approvers at this offline session. The next offline session shows what has changed since.
+    /// The policy and approvers at the time. The next session shows what has changed since.
     pub rules: ApprovalRules,
 }
 
 impl SigningHistory {
-    /// Records an offline session. Call it before the responses are shown.
+    /// Durably records an offline session. Call it before displaying the responses.
     pub(crate) fn finish_offline_session(
         &self,
         offline_session: FinishedOfflineSession,
@@ -31,11 +36,12 @@ impl SigningHistory {
         Ok(())
     }
 
+    /// Returns the latest offline session in the journal.
     pub fn last_offline_session(&self) -> Option<FinishedOfflineSession> {
         self.lock().offline_sessions.last().cloned()
     }
 
-    /// Whether this signer gave these responses.
+    /// Returns whether the journal contains the offline session with this signature.
     pub(crate) fn has_offline_session(&self, signature: &Bytes) -> bool {
         self.lock()
             .offline_sessions
@@ -43,15 +49,17 @@ impl SigningHistory {
             .any(|offline_session| offline_session.signature == *signature)
     }
 
-    /// The time from which on this disk knows all offline sessions. `None` if it knows them
-    /// from the first one on. A payment that was approved before may have been signed, so the signer
-    /// makes no promise about it.
+    /// Returns the time from which the journal contains every offline session, or `None` if it has
+    /// them from the first session on, or has none.
+    ///
+    /// A payment approved before that time may have been signed, so the signer must not promise
+    /// never to sign it.
     pub(crate) fn knows_since(&self) -> Option<Timestamp> {
         let remembered = self.lock();
         let mut newest_first = remembered.offline_sessions.iter().rev();
         let mut earliest = newest_first.next()?;
         for previous in newest_first {
-            // This disk lacks the offline sessions between the two.
+            // The sessions between these two are missing from this disk.
             if previous.number.saturating_add(1) != earliest.number {
                 break;
             }

@@ -1,5 +1,7 @@
-//! One TLS connection. A thread reads from it, while the workers write responses. Waiting for the
-//! socket doesn't lock the TLS state, so that responses can be sent meanwhile.
+//! One TLS connection from the Strongroom server, as accepted by `server.rs`.
+//!
+//! One thread reads request frames while the workers write responses. The reader doesn't hold the
+//! TLS lock while it blocks on the socket, so responses can be sent in the meantime.
 
 use std::{
     io::{self, ErrorKind, Read, Write},
@@ -14,19 +16,20 @@ use strongroom_transport::{Frame, FrameDecoder, encode, explain_handshake, read_
 
 use super::server::Limits;
 
-/// The most that is read at once: about one TLS record.
+/// The maximum size of one socket read: about one TLS record.
 const CHUNK_BYTES: usize = 16 * 1024;
 
+/// An authenticated connection, shared by its reader thread and the workers.
 pub(super) struct Connection {
     socket: TcpStream,
     tls: Mutex<ServerConnection>,
     limits: Limits,
-    /// The key that the other side has proved to have.
+    /// The TLS key that the peer proved possession of in the handshake.
     pub(super) server_key: TlsPublicKey,
 }
 
 impl Connection {
-    /// Does the TLS handshake.
+    /// Performs the TLS handshake within the handshake timeout.
     pub(super) fn accept(
         socket: TcpStream,
         config: Arc<ServerConfig>,
@@ -57,8 +60,11 @@ impl Connection {
         Ok(Self { socket, tls: Mutex::new(tls), limits, server_key })
     }
 
-    /// Waits for the next frames. The first byte must arrive within the idle limit, and the rest of
-    /// a frame within the frame limit. Returns `None` if the other side has closed the connection.
+    /// Blocks until at least one frame is complete. Returns `None` if the peer has closed the
+    /// connection.
+    ///
+    /// The first byte must arrive within the idle timeout, and the rest of the frame within the
+    /// frame timeout.
     pub(super) fn receive(&self, inbox: &mut FrameDecoder) -> io::Result<Option<Vec<Frame>>> {
         let mut end = deadline(self.limits.idle)?;
         let mut partial = false;
@@ -87,7 +93,7 @@ impl Connection {
         }
     }
 
-    /// Sends a complete response.
+    /// Sends the response to the request with this `id`, within the frame timeout.
     pub(super) fn send(&self, id: u64, body: &[u8]) -> io::Result<()> {
         let frame = encode(id, body).map_err(io::Error::other)?;
         let end = deadline(self.limits.frame)?;
@@ -104,16 +110,17 @@ impl Connection {
         Ok(())
     }
 
-    /// Closes the connection, which ends the reading thread.
+    /// Closes the connection, which ends the reader thread.
     pub(super) fn close(&self) {
         if let Ok(mut tls) = self.tls.try_lock() {
             tls.send_close_notify();
-            // Ignored, because the other side may be gone.
+            // Best effort: the peer may already be gone.
             let _ = flush(&mut tls, &self.socket);
         }
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 
+    /// Passes bytes from the socket through TLS into `inbox`.
     fn feed(&self, mut bytes: &[u8], inbox: &mut FrameDecoder) -> io::Result<()> {
         while !bytes.is_empty() {
             let mut tls = self.lock();
@@ -125,7 +132,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Moves decrypted bytes to the inbox. Returns `false` once the other side has closed.
+    /// Moves decrypted bytes into `inbox`. Returns `false` once the peer has closed the connection.
     fn decrypt(&self, inbox: &mut FrameDecoder) -> io::Result<bool> {
         let mut tls = self.lock();
         let open = match tls.reader().read_to_end(inbox.buffer()) {
@@ -144,7 +151,7 @@ impl Connection {
 
 fn process(tls: &mut ServerConnection, socket: &TcpStream) -> io::Result<()> {
     if let Err(error) = tls.process_new_packets() {
-        // Tells the other side why. An error is ignored, because the connection ends anyway.
+        // Send the TLS alert. A failure is ignored, because the connection is ending anyway.
         let _ = flush(tls, socket);
         return Err(io::Error::new(ErrorKind::InvalidData, error));
     }
@@ -162,8 +169,8 @@ fn flush(tls: &mut ServerConnection, mut socket: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// A call on a socket with a time limit is interrupted if the process was stopped and continued
-/// (signal(7)). The connection is still usable.
+/// Returns whether the error is `EINTR`, which a socket with a timeout returns after the process is
+/// stopped and continued (signal(7)). The connection is still usable.
 fn is_interrupted(error: &io::Error) -> bool {
     error.kind() == ErrorKind::Interrupted
 }
@@ -172,7 +179,7 @@ fn deadline(limit: Duration) -> io::Result<Instant> {
     Instant::now().checked_add(limit).ok_or_else(|| io::Error::other("the time limit is too long"))
 }
 
-/// Limits the next read to the time until `end`.
+/// Sets the socket's read timeout to expire at `end`. Fails if `end` has passed.
 fn wait_until(socket: &TcpStream, end: Instant) -> io::Result<()> {
     let left = end.saturating_duration_since(Instant::now());
     if left.is_zero() {

@@ -1,5 +1,8 @@
-//! The signer's connection to the server: TLS 1.3 with a pinned key on each side, and JSON
-//! in frames. The server connects to the signer.
+//! The signer's network listener: framed JSON over mutually authenticated TLS 1.3, with a pinned
+//! key on each side.
+//!
+//! The Strongroom server always initiates the connection, so it is the TLS client here. [`Server`]
+//! is the signer's own listener, and [`PinnedServers`] holds the keys that may connect to it.
 
 mod connection;
 mod server;

@@ -1,5 +1,8 @@
-//! Accepts connections, lets a few workers handle the requests, and sends the responses. If all
-//! workers are busy and the queue is full, it stops reading.
+//! The signer's listener, which `strongroom-signer serve` runs. Its clients are Strongroom servers
+//! with a pinned TLS key.
+//!
+//! Each connection has a reader thread that queues requests for a fixed pool of workers. When the
+//! queue is full, the readers block, which applies backpressure.
 
 use std::{
     collections::BTreeMap,
@@ -21,22 +24,24 @@ use strongroom_transport::{Frame, FrameDecoder};
 
 use super::{PinnedServers, connection::Connection};
 
-/// The pause after a failed `accept`, which keeps failing while the process is out of file descriptors.
+/// The backoff after a failed `accept`, which keeps failing while the process is out of file
+/// descriptors.
 const PAUSE: Duration = Duration::from_millis(10);
 
+/// The resource limits and timeouts of a [`Server`].
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The most open connections, including those that are still in their handshake.
+    /// The maximum number of open connections, including those still in their handshake.
     pub connections: usize,
-    /// The number of requests that are handled at the same time.
+    /// The number of requests that are handled concurrently.
     pub workers: usize,
     /// The number of requests that may wait for a worker.
     pub waiting: usize,
-    /// The time for a whole handshake.
+    /// The timeout for a complete TLS handshake.
     pub handshake: Duration,
-    /// The time for a whole frame after its first byte, and for sending a response.
+    /// The timeout for receiving a frame after its first byte, and for sending a response.
     pub frame: Duration,
-    /// The time after which a connection without requests is closed.
+    /// How long a connection may go without a request before it is closed.
     pub idle: Duration,
 }
 
@@ -53,13 +58,15 @@ impl Default for Limits {
     }
 }
 
+/// A blocking TLS listener that passes each request to a handler.
 pub struct Server {
     listener: TcpListener,
     tls: Arc<ServerConfig>,
     servers: PinnedServers,
     limits: Limits,
     stopper: ShutdownHandle,
-    /// A copy of each open connection's socket, by its file descriptor.
+    /// A duplicate of each open connection's socket, by file descriptor, for closing it at
+    /// shutdown.
     sockets: Mutex<BTreeMap<RawFd, TcpStream>>,
 }
 
@@ -67,7 +74,8 @@ pub struct Server {
 #[derive(Clone)]
 pub struct ShutdownHandle {
     is_stopped: Arc<AtomicBool>,
-    /// The listening socket. Only a stream has `shutdown`, which on Linux also wakes a blocked `accept`.
+    /// The listening socket, wrapped as a stream because only streams have `shutdown`. On Linux,
+    /// that also wakes a blocked `accept`.
     listener: Arc<TcpStream>,
 }
 
@@ -78,6 +86,7 @@ struct Request {
 }
 
 impl Server {
+    /// Binds to `address`. Requests are served once [`Self::run`] is called.
     pub fn bind(
         address: impl ToSocketAddrs,
         tls: Arc<ServerConfig>,
@@ -90,17 +99,20 @@ impl Server {
         Ok(Self { listener, tls, servers, limits, stopper, sockets: Mutex::default() })
     }
 
-    /// The address, with the real port if port 0 was requested.
+    /// Returns the bound address, including the assigned port if port 0 was requested.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
+    /// Returns a handle that stops [`Self::run`] from another thread.
     pub fn stopper(&self) -> ShutdownHandle {
         self.stopper.clone()
     }
 
-    /// Serves until it is stopped. Several threads call `handler` with a request's body to get the
-    /// response's body. If it panics, the connection is closed.
+    /// Serves requests until stopped through a [`ShutdownHandle`].
+    ///
+    /// Worker threads call `handler` concurrently to turn a request body into a response body. If
+    /// it panics, that request's connection is closed.
     pub fn run(&self, handler: &(dyn Fn(&[u8]) -> Vec<u8> + Sync)) {
         let (requests, queue) = sync_channel(self.limits.waiting);
         let queue = Mutex::new(queue);
@@ -125,17 +137,18 @@ impl Server {
                     }
                 }
             }
-            // The workers end once all senders are gone: this one, and those of the readers, which
-            // end when their sockets are closed.
+            // The workers exit once all senders are dropped: this one, and those of the readers,
+            // which exit when their sockets are closed.
             drop(requests);
             for socket in self.sockets().values() {
-                // Ignored, because the socket may be closed already.
+                // The socket may already be closed.
                 let _ = socket.shutdown(Shutdown::Both);
             }
         });
     }
 
-    /// Remembers a connection's socket under a new number, or returns `None` if there are too many.
+    /// Registers a new connection and returns its key in `sockets`, or `None` if the connection
+    /// limit is reached.
     fn admit(&self, socket: TcpStream) -> io::Result<Option<(RawFd, TcpStream)>> {
         let mut sockets = self.sockets();
         if sockets.len() >= self.limits.connections {
@@ -151,6 +164,8 @@ impl Server {
         self.sockets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Runs a connection's reader thread: performs the handshake, then queues requests until it
+    /// closes.
     fn read_requests(&self, socket: TcpStream, requests: &SyncSender<Request>) {
         let connection = match Connection::accept(socket, Arc::clone(&self.tls), self.limits) {
             Ok(connection) => Arc::new(connection),
@@ -163,7 +178,8 @@ impl Server {
         loop {
             match connection.receive(&mut inbox) {
                 Ok(Some(frames)) => {
-                    // Checked for each request, because an attacker could keep a connection open for ever.
+                    // Rechecked for every request, because an attacker whose key has since been
+                    // unpinned could keep a connection open forever.
                     if let Err(error) = self.servers.admit(connection.server_key) {
                         tracing::warn!(%error, "closed a connection");
                         break;
@@ -187,7 +203,7 @@ impl Server {
 }
 
 impl ShutdownHandle {
-    /// Ends `run` after the current requests, and closes all connections.
+    /// Closes all connections, and makes [`Server::run`] return once in-flight requests finish.
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::SeqCst);
         // Fails only if an earlier call has shut it down.
@@ -199,6 +215,7 @@ impl ShutdownHandle {
     }
 }
 
+/// Runs a worker thread until the queue is closed.
 fn handle_requests(queue: &Mutex<Receiver<Request>>, handler: &(dyn Fn(&[u8]) -> Vec<u8> + Sync)) {
     loop {
         let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();

@@ -1,6 +1,7 @@
-//! The keys with which the server may connect. The file `server` in the signer's directory has
-//! one in each line, and the newest last. It is read for each use, so that an operator
-//! can change it while the signer runs.
+//! The pinned TLS keys with which the Strongroom server may connect to this signer.
+//!
+//! The file `server` in the signer's directory lists one key per line, newest last. It is reread on
+//! every use, so an operator can rotate or revoke a key while the signer runs.
 
 use std::{
     fs::{self, File},
@@ -13,18 +14,19 @@ use strongroom_secrets::{IfExists, write_durably};
 
 const FILE: &str = "server";
 
+/// A handle to the file of pinned server keys.
 #[derive(Clone, Debug)]
 pub struct PinnedServers {
     directory: PathBuf,
 }
 
 impl PinnedServers {
-    /// `directory` is the signer's directory.
+    /// Creates a handle for the signer's data directory, without reading the file.
     pub fn new(directory: &Path) -> Self {
         Self { directory: directory.to_owned() }
     }
 
-    /// The pinned keys, oldest first.
+    /// Returns the pinned keys, oldest first.
     pub fn read(&self) -> io::Result<Vec<TlsPublicKey>> {
         let path = self.directory.join(FILE);
         let failure = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));
@@ -33,13 +35,13 @@ impl PinnedServers {
         keys.map_err(|error| failure(error.to_string()))
     }
 
-    /// Nothing is pinned while the file can't be read.
+    /// Returns whether `key` is pinned. Fails closed if the file can't be read.
     pub fn contains(&self, key: TlsPublicKey) -> bool {
         let keys = self.read().inspect_err(|error| tracing::error!("{error}"));
         keys.is_ok_and(|keys| keys.contains(&key))
     }
 
-    /// Pins a key as the newest one, beside the others.
+    /// Pins `key` as the newest key, keeping the others.
     pub fn add(&self, key: TlsPublicKey) -> io::Result<()> {
         let _lock = self.lock()?;
         let mut keys = self.read()?;
@@ -48,14 +50,17 @@ impl PinnedServers {
         self.write(&keys)
     }
 
-    /// Pins a key instead of all others.
+    /// Pins `key` and unpins all others.
     pub fn replace(&self, key: TlsPublicKey) -> io::Result<()> {
         let _lock = self.lock()?;
         self.write(&[key])
     }
 
-    /// Fails unless the key is still pinned. If it is the newest one, the older ones are
-    /// forgotten. Call this only after the handshake, because anybody can show a public key.
+    /// Fails unless `key` is still pinned. If it is the newest key, completes the rotation by
+    /// unpinning the older ones.
+    ///
+    /// Call this only after the handshake has proven possession, because any client can present a
+    /// public key.
     pub(super) fn admit(&self, key: TlsPublicKey) -> io::Result<()> {
         let keys = self.read()?;
         if !keys.contains(&key) {
@@ -63,17 +68,17 @@ impl PinnedServers {
         }
         if keys.len() > 1 && keys.last() == Some(&key) {
             let _lock = self.lock()?;
-            // An operator may have pinned another one since the file was read.
+            // An operator may have pinned another key since the file was read.
             if self.read()? == keys {
                 self.write(&[key])?;
-                tracing::info!(%key, "forgot the server's older keys");
+                tracing::info!(%key, "unpinned the server's older keys");
             }
         }
         Ok(())
     }
 
-    /// Keeps the signer and its operator from undoing each other's changes. Locks the directory, because
-    /// each change replaces the file.
+    /// Takes the lock that keeps the signer and its operator from overwriting each other's changes.
+    /// It is on the directory, because each change replaces the file.
     fn lock(&self) -> io::Result<File> {
         let directory = File::open(&self.directory)?;
         directory.lock()?;

@@ -1,5 +1,5 @@
 # A server and four signers on one host, from the images of `make packages`. It is for trying things out,
-# because whoever has this host has all signers. docs/operate/packages.md has the commands before the first `up`.
+# because an attacker on this host controls all signers. docs/operate/packages.md has the commands before the first `up`.
 x-hardened: &hardened
   restart: unless-stopped
   read_only: true

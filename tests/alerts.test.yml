@@ -136,7 +136,7 @@ tests:
       - {series: 'strongroom_backup_age_seconds', values: '86000+60x150'}
     promql_expr_test:
       - {expr: *firing, eval_time: 2h10m, exp_samples: [{labels: '{alertname="StrongroomBackupOld"}', value: 1}]}
-  - name: nobody has set up backups
+  - name: backups were never set up
     interval: 5m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}

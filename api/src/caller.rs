@@ -30,7 +30,7 @@ pub enum Credential {
         /// When the user last proved who they are, from the IP address that they use now.
         stepped_up_at: Option<Timestamp>,
     },
-    /// The session of somebody who signed in without a passkey. They can only read, and create a
+    /// The session of a user who signed in without a passkey. They can only read, and create a
     /// passkey.
     Guest,
     /// A user's API token.

@@ -1,5 +1,5 @@
 //! Limits how much all callers together can do at once, such as open requests. Each caller can have a
-//! quarter, so that nobody locks the others out.
+//! quarter, so that no caller can lock the others out.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -11,7 +11,7 @@ use strongroom_domain::UserId;
 
 use crate::failure::Failure;
 
-/// Who has a slot. Holders of key shares are something else.
+/// The party whose quota a slot counts against.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Holder {
     /// A user or a service account, with all of its tokens and sessions.
@@ -52,15 +52,15 @@ impl ConcurrencyLimiter {
         self.require(&self.taken())
     }
 
-    /// Fails if all slots are taken, or if the holder has a quarter of them.
+    /// Fails if all slots are taken, or if the owner has a quarter of them.
     pub(crate) fn take(&self, holder: Holder) -> Result<Slot, Failure> {
         let mut taken = self.taken();
         self.require(&taken)?;
         self.add(&mut taken, holder)
     }
 
-    /// Fails only if the holder has a quarter of the slots. Even if all are taken, users must be able to stop
-    /// payments.
+    /// Fails only if the owner has a quarter of the slots. Even if all are taken, users must be
+    /// able to stop payments.
     pub(crate) fn take_with_priority(&self, holder: Holder) -> Result<Slot, Failure> {
         self.add(&mut self.taken(), holder)
     }

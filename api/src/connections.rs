@@ -74,7 +74,8 @@ impl Serving {
             let range_slot = if is_proxy(&proxies, peer.ip()) {
                 None
             } else {
-                // Whoever has their share is refused, because in the system's queue they would delay others.
+                // A network at its quota is refused, because in the system's queue it would delay
+                // others.
                 let holder = Holder::Stranger(network_of(peer.ip()));
                 let Ok(range_slot) = range_limiter.take_with_priority(holder) else {
                     tracing::debug!(%peer, "refused, because this network has too many connections");

@@ -1,5 +1,5 @@
-//! The names and e-mail addresses of the institution's users. Nobody can delete anything from the log, so they are in
-//! the server's state, and can be erased.
+//! The names and e-mail addresses of the institution's users. Nothing can be deleted from the log,
+//! so they are in the server's state, and can be erased.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -59,7 +59,8 @@ pub async fn replace(state: &ServerState, names: &Names) -> Result<(), StateErro
     state.put(KEY, &contacts).await
 }
 
-/// Changes the contacts all at once. Calls `edit` again if somebody else has changed them meanwhile.
+/// Changes the contacts all at once. Calls `edit` again if another writer has changed them
+/// meanwhile.
 pub async fn change(
     state: &ServerState,
     edit: impl Fn(&mut Contacts) + Send + Sync,
@@ -72,7 +73,7 @@ pub async fn change(
     state.change(KEY, change).await
 }
 
-/// Empty if nobody has stored any.
+/// Empty if none have been stored.
 pub async fn contacts(state: &ServerState) -> Result<Contacts, StateError> {
     state.get_or_default(KEY).await
 }

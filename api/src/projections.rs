@@ -18,8 +18,8 @@ pub struct Endpoint {
     pub action: &'static str,
     /// The operation that returns a single row, at `{path}/{id}`. `None`: there is no such route.
     pub item: Option<&'static str>,
-    /// What a single row is returned with: at most the newest 500 rows of each projection. Whoever needs more asks for
-    /// the list.
+    /// What a single row is returned with: at most the newest 500 rows of each projection. A caller
+    /// who needs more requests the list.
     pub details: &'static [Detail],
     /// A filter that applies unless the caller sets it.
     pub default: Option<(&'static str, &'static str)>,

@@ -139,7 +139,7 @@ fn read(path: &Path) -> Result<String> {
     Ok(text.trim().to_owned())
 }
 
-/// Fails if the field is missing, so that nobody carries an empty file to a cosigner.
+/// Fails if the field is missing, so that the operator never carries an empty file to a cosigner.
 fn text_field<'a>(response: &'a Value, name: &str) -> Result<&'a str> {
     let text = response.get(name).and_then(Value::as_str);
     text.ok_or_else(|| anyhow!("the server's response has no `{name}`"))

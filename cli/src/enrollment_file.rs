@@ -1,5 +1,6 @@
-//! Enrollment files: the public keys that signers and approvers give to whoever writes the governance configuration. `strongroom approver new`
-//! creates an approver's enrollment file, and all that they need on their own computer.
+//! Enrollment files: the public keys that signers and approvers give to the operator who writes the
+//! governance configuration. `strongroom approver new` creates an approver's enrollment file, and
+//! all that they need on their own computer.
 
 use std::{
     fs::{self, Permissions},
@@ -33,7 +34,8 @@ pub struct ApproverEnrollment {
     pub invitation_sha256: Digest,
 }
 
-/// The fingerprint that users compare. It covers the invitation, because whoever has it can sign in as this user.
+/// The fingerprint that users compare. It covers the invitation, because its bearer can sign in as
+/// this user.
 pub(crate) fn approver_fingerprint(
     id: UserId,
     keys: &[&[u8]],
@@ -86,7 +88,7 @@ impl ApproverNew {
         }
         let enrollment_file =
             self.create(&config, &directory, &enrollment_path).inspect_err(|_| {
-                // Nobody knows the key yet. The first error is the one to report.
+                // The key hasn't been shared yet. The first error is the one to report.
                 let _ = fs::remove_file(&config);
                 let _ = fs::remove_dir_all(&directory);
             })?;
@@ -104,7 +106,7 @@ impl ApproverNew {
             )?;
         }
         say.text(&format!(
-            "Wrote {enrollment_path}. Give it to whoever sets up the server. Its fingerprint is {fingerprint}\n\
+            "Wrote {enrollment_path}. Give it to the server's operator. Its fingerprint is {fingerprint}\n\
              Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET.\n",

@@ -244,7 +244,7 @@ impl AutoApprover {
         let approved: BTreeSet<_> = list(&response, "approved").filter_map(Value::as_str).collect();
         for ReadyApproval { proposal, recorded, .. } in ready {
             if approved.contains(proposal.to_string().as_str()) {
-                // Nobody listens any more if the proposal has left the list of open ones.
+                // The receiver is gone if the proposal has left the list of open ones.
                 let _ = recorded.send(());
             }
         }

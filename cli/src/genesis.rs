@@ -57,7 +57,8 @@ pub(crate) struct Sign {
 pub struct DraftFile {
     /// What approvers sign.
     pub governance: GovernanceConfig,
-    /// The names of users with an enrollment file. Nobody signs them, and the log doesn't get them.
+    /// The names of users with an enrollment file. They aren't signed, and the log doesn't get
+    /// them.
     pub names: BTreeMap<UserId, Label>,
 }
 
@@ -71,7 +72,7 @@ pub struct SignatureFile {
 }
 
 /// An API token that an approver created on their own computer, without its secret. Their approval key signs it, so
-/// whoever carries the file can't put another token in.
+/// a courier can't substitute another token.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SignedTokenHash {
@@ -90,7 +91,7 @@ impl GenesisCommand {
 }
 
 impl DraftFile {
-    /// The genesis message, and the fingerprint of everybody who has keys in it.
+    /// The genesis message, and the fingerprint of every party that has keys in it.
     pub fn text(&self) -> String {
         let mut text = approval_message::genesis(&self.governance);
         text.push_str(
@@ -135,12 +136,12 @@ impl Sign {
             token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
         let genesis = GenesisSignature { user, key, signature };
         let file = SignatureFile { genesis, token: token.transpose()? };
-        // Somebody else wrote the name, so it must not be a path.
+        // The name is untrusted input, so it must not be a path.
         let name = draft.names.get(&user).filter(|name| name.is_id());
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        say.text(&format!("\nWrote {}. Give it to whoever sets up the server.\n", out.display()))
+        say.text(&format!("\nWrote {}. Give it to the server's operator.\n", out.display()))
     }
 }
 

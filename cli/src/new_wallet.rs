@@ -51,7 +51,8 @@ impl WalletNew {
         let server = config.connect()?;
         let network = self.network;
         let file = config.path()?.with_extension(format!("new-{network}-wallet.json"));
-        // An interruption before the file is written leaves a proposal that nobody is told to approve.
+        // An interruption before the file is written leaves a proposal that no approver is told to
+        // approve.
         if !file.exists() {
             let proposed = self.propose_key(&server).await?;
             write_durably(&file, &serde_json::to_vec(&proposed)?, IfExists::Keep)?;

@@ -15,7 +15,7 @@ pub enum SignerCommand {
     Quarantine {
         /// The signer's id.
         signer: SignerId,
-        /// The reason. Don't name people: nobody can delete it from the log.
+        /// The reason. Don't name people: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
     },

@@ -145,7 +145,7 @@ impl UserConfig {
             .context("your configuration lacks `user`, your id in the governance configuration")
     }
 
-    /// Slow if the key has a passphrase, so that nobody can guess the passphrase.
+    /// Slow if the key has a passphrase, to resist brute-force guessing.
     pub fn approval_key(&self) -> Result<OpenApprovalKey> {
         match (&self.key_file, &self.passphrase_file, &self.pkcs11) {
             (Some(key_file), Some(passphrase_file), None) => {

@@ -26,13 +26,13 @@ pub struct ChainNodes {
     tips: Mutex<BTreeMap<Network, SeenTip>>,
     /// How many blocks were skipped at first and read later. See [`ChainNodes::late_blocks`].
     late_block_counts: BTreeMap<Network, tokio::sync::Mutex<u64>>,
-    /// The contracts of tokens and items that were paid to us, and that nobody is credited with.
+    /// The contracts of tokens and items that were paid to us but not credited to any account.
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
     /// The heights of blocks in which observers have found deposits that the log lacks.
     unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
 }
 
-/// Ignored contracts that are remembered for each network. There is a limit because anybody can
+/// Ignored contracts that are remembered for each network. There is a limit because anyone can
 /// create more.
 const MAX_IGNORED: usize = 1_000;
 
@@ -132,7 +132,7 @@ impl ChainNodes {
         self.tips().remove(&network);
     }
 
-    /// Takes note of the contracts of what was paid to us, and that nobody is credited with.
+    /// Records the contracts of assets that were paid to us but not credited to any account.
     pub(crate) fn ignore(&self, network: Network, contracts: &BTreeSet<Address>) {
         if contracts.is_empty() {
             return;
@@ -143,8 +143,8 @@ impl ChainNodes {
         remembered.extend(contracts.iter().take(room).cloned());
     }
 
-    /// The contracts of what was paid to us since the server started, and that nobody was credited with: tokens that no
-    /// policy admitted, or items in which the client had no account.
+    /// The contracts of assets that were paid to us since the server started but not credited:
+    /// tokens that no policy admitted, or items in which the client had no account.
     pub fn ignored(&self) -> BTreeMap<Network, BTreeSet<Address>> {
         self.ignored.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

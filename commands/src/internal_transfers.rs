@@ -2,10 +2,11 @@
 //! the wallet's own, gas to clients' addresses, many small UTXOs into one, everything in a wallet
 //! that was given up to its successor, and what is above a max balance to a colder wallet.
 //!
-//! Nobody approves a single internal transfer, so whoever steals the server could spend a wallet on fees. Therefore signers accept a
-//! move only if it is worth its fee: of the network's native asset 20 times as much must arrive, and for each token the
-//! policy names the least amount. Gas is sent once for each deposit. A quorum limits what the internal transfers of a day or a
-//! rotation cost together.
+//! Internal transfers aren't approved individually, so a compromised server could spend a wallet on
+//! fees. Therefore signers accept a transfer only if it is worth its fee: of the network's native
+//! asset 20 times as much must arrive, and for each token the policy names the least amount. Gas is
+//! sent once for each deposit. A quorum limits what the internal transfers of a day or a rotation
+//! cost together.
 
 use crate::{
     Bus, ChainNodes, CommandError,
@@ -508,7 +509,7 @@ fn request_internal_transfer(
 }
 
 /// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
-/// nobody's deposit.
+/// not a deposit.
 fn own_path(network: Network) -> AddressPath {
     let change = planner(network).ok().and_then(strongroom_chains::ChainFamily::change_path);
     change.unwrap_or(AddressPath::OMNIBUS)

@@ -146,7 +146,7 @@ impl Job for Epochs {
                 Ok(Next::Wait(StateReason::new("the next epoch is due then").until(due)))
             }
             Stage::Closed(Some(_)) => match self.record(Command::OpenReserves).await {
-                // The domain refuses if nobody is owed anything yet.
+                // The domain refuses if no client is owed anything yet.
                 Err(StepError::Failed(reason)) => {
                     Ok(Next::Wait(self.wait(reason, OPENING_RETRY_INTERVAL)))
                 }

@@ -150,7 +150,8 @@ impl Screenings {
             Some(_) | None => None,
         });
         let Some(confirmations) = confirmations else { return Ok(Next::Done) };
-        // Observers come first, so that nobody is called about a deposit that may not exist.
+        // Observers come first, so that compliance isn't consulted about a deposit that may not
+        // exist.
         if let Err(refusal) = self.0.read(|state| check_deposit_observed(state, deposit)) {
             return Ok(Next::Wait(wait_for_observers(refusal)));
         }
@@ -213,7 +214,7 @@ pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
 }
 
 /// Raises an alert if only compliance officers can end the wait. A hit on a sanctions list raises none,
-/// because anybody can send us dust from a listed address.
+/// because anyone can send us dust from a listed address.
 fn wait(clearing: &ScreeningStatus) -> StateReason {
     let (reason, needs_human) = match clearing {
         ScreeningStatus::Waits(waits) => {

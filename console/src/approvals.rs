@@ -45,7 +45,7 @@ struct Approvals<'a> {
     mine: Vec<&'a Row>,
     others: Vec<&'a Row>,
     earliest_expiry: Option<Markup>,
-    /// How many shares have a backup that nobody has tested for too long.
+    /// How many shares have a backup that hasn't been tested for too long.
     overdue: usize,
 }
 
@@ -126,7 +126,7 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
 /// The most users whom a list names.
 const MAX_NAMES: usize = 4;
 
-/// The names of those who can still vote. `None` if somebody has none, or if there are many.
+/// The names of those who can still vote. `None` if one of them has no name, or if there are many.
 pub(super) fn missing_approvers(names: &Names, proposal: &Row) -> Option<String> {
     let votes = proposal.rows("votes");
     let has_voted = |id: &str| votes.iter().any(|vote| vote.text("approver") == id);
@@ -147,8 +147,8 @@ struct Button {
     done: &'static str,
 }
 
-/// An officer can stop an approved policy until it comes into force. Whoever made a proposal can cancel it while it is
-/// open.
+/// An officer can stop an approved policy until it comes into force. A proposal's initiator can
+/// cancel it while it is open.
 fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
     let kind = proposal.text("kind");
     let state = proposal.text("state");
@@ -164,7 +164,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
         (_, "open") if proposal.text("initiator") == me => Some(Button {
             path: format!("/api/v1/approvals/{id}/cancel"),
             does: "Cancel this proposal",
-            done: "Canceled. Nobody can vote on it any more.",
+            done: "Canceled. Voting is closed.",
         }),
         _ => None,
     }
@@ -198,7 +198,7 @@ pub(super) fn title(proposal: &Row) -> String {
 
 /// Says how many users approved, such as `1 of 2 approved.`
 pub(super) fn approval_count(proposal: &Row) -> String {
-    // Somebody whose key was replaced can vote twice. Then only the last vote counts.
+    // An approver whose key was replaced can vote twice. Then only the last vote counts.
     let votes = proposal.rows("votes");
     let last_votes: BTreeMap<_, _> =
         votes.iter().map(|vote| (vote.text("approver"), vote.text("vote"))).collect();
@@ -220,7 +220,7 @@ struct Approval<'a> {
     earlier: Option<Vec<Row>>,
     /// Why this user can't vote.
     hint: Option<String>,
-    /// Empty if nobody can vote any more.
+    /// Empty if voting has closed.
     message: &'a str,
     /// The users in the approval message who have a name.
     named: Vec<(&'a UserId, &'a Label)>,
@@ -315,7 +315,7 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Adds to the name of whoever gave a vote that it is an auto-approver.
+/// Marks the voter's name if the voter is an auto-approver.
 pub(super) fn voter(vote: &Row, name: String) -> String {
     if vote.get("auto_approver") == true { format!("{name} (an auto-approver)") } else { name }
 }
@@ -323,7 +323,7 @@ pub(super) fn voter(vote: &Row, name: String) -> String {
 /// Why the user who reads this can't vote.
 fn why_not_allowed(refusal: &Refusal) -> String {
     let hints = [
-        (ErrorCode::MakerChecker, "You requested this, so somebody else must vote."),
+        (ErrorCode::MakerChecker, "You requested this, so another approver must vote."),
         (ErrorCode::ApproverNotInGroup, "You are not among those who can vote."),
         (ErrorCode::RoleMissing, "Only approvers can vote."),
         (ErrorCode::AlreadyVoted, "You have voted."),
@@ -366,7 +366,7 @@ pub(super) async fn proposal(
     let to_reject = application.approval(caller, id, None, Some(Vote::Reject)).await?;
     let proposal = &to_approve.proposal;
     let earlier = earlier_payments(&context, proposal).await?;
-    // A form is offered only if its vote would count, so that nobody signs in vain.
+    // A form is offered only if its vote would count, so that no approver signs in vain.
     let passkeys = application.passkeys_to_use(caller);
     let hint = hint(&context, id, !passkeys.is_empty());
     let forms = match (&to_approve.approval_message, &to_reject.approval_message) {

@@ -94,7 +94,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
     let client = context.row(&CLIENTS, id).await?;
     let today = Date::from_timestamp(context.now);
     let requested: RequestedDays = context.query()?;
-    // Nobody knows the balance of a later day.
+    // The balance of a future day is unknown.
     let to = requested.to.map_or(today, |to| to.min(today));
     let from = requested.from.unwrap_or_else(|| StatementDays::month_until(to).from);
     let days = StatementDays { from, to };

@@ -46,7 +46,7 @@ pub(super) fn exception_count(report: &EvidenceReport) -> usize {
     report.controls.iter().map(|checked| checked.exceptions_found.len()).sum()
 }
 
-/// The clauses of standards that ask for a control, as somebody found who read them.
+/// The clauses of standards that require a control, as confirmed by a reviewer.
 pub(super) fn confirmed_clauses(control: &Control) -> String {
     let clauses = control.clauses.iter().filter(|clause| clause.checked);
     clauses.map(citation).collect::<Vec<_>>().join(", ")

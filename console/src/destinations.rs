@@ -121,7 +121,7 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
         scope.covers(&Scope { networks: [line.network].into(), destinations, ..Scope::default() })
     };
     if permitted.is_empty() || forbidden.iter().any(forbids_all) {
-        "Nobody".clone_into(&mut line.clients);
+        "No clients".clone_into(&mut line.clients);
         line.state = state_as(Tone::Stopped, "Blocked");
         return;
     }

@@ -76,7 +76,8 @@ struct ListAmount<'a> {
     unit: &'a str,
 }
 
-/// An amount for a list's `td.num`, rounded down: `3,479.4437 ETH`. Never use it where somebody decides or compares.
+/// An amount for a list's `td.num`, rounded down: `3,479.4437 ETH`. Never use it where a user
+/// decides or compares.
 pub fn list_amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
     let exact = ExactAmount::new(tokens, amount, asset);
     let title = format!("{} {}", with_commas(&exact.number), exact.unit);
@@ -295,7 +296,7 @@ pub enum Tone {
     Going,
     /// Users must act, or it hasn't begun.
     Waits,
-    /// Somebody must look at it.
+    /// A user must look at it.
     Held,
     /// Stopped or refused.
     Stopped,
@@ -392,7 +393,7 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
     let whole = whole.units();
     match used.checked_mul(1000) {
         Some(used) => used.checked_div(whole).unwrap_or_default(),
-        // So large that nobody sees the difference.
+        // So large that the rounding error is invisible.
         None => used.checked_div(whole.div_euclid(1000)).unwrap_or_default().min(1000),
     }
 }

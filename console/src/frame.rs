@@ -176,7 +176,7 @@ impl PageContext {
         let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
         let alerts = if self.may("read-alerts") { self.application.alerts().len() } else { 0 };
         let head = self.application.log_head().position;
-        // The numbers of things that wait for the user, and for anybody.
+        // The numbers of things that wait for the user, and for any user.
         let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];
         let freeze =
             FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
@@ -398,7 +398,8 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
         let to = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
         return Redirect::to(&format!("/sign-in?to={to}")).into_response();
     }
-    // Everybody begins at `/`, which shows funds. Administrators can't see these, so they begin elsewhere.
+    // Every user begins at `/`, which shows funds. Administrators can't see these, so they begin
+    // elsewhere.
     if status == StatusCode::FORBIDDEN && uri.path() == "/" {
         return Redirect::to("/security").into_response();
     }

@@ -286,7 +286,8 @@ impl PageContext {
     }
 }
 
-/// The values of a column. If the API chooses one by default, it comes first, and nobody can choose all.
+/// The values of a column. If the API chooses one by default, it comes first, and the user can't
+/// choose all.
 fn column_choices(endpoint: &Endpoint, name: &str) -> Vec<Choice> {
     let column = endpoint.filters().find(|column| column.name == name);
     let Some(Kind::OneOf(values)) = column.map(|column| &column.kind) else { return Vec::new() };

@@ -214,7 +214,7 @@ async fn read_payer(
 ) -> Result<Option<Payer>, Failure> {
     let accounts = context.newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
     let chosen = accounts.iter().find(|account| account.text("account") == form.account);
-    // Nobody should pay to the destination that was chosen for the previous client.
+    // The user must not pay the destination that was chosen for the previous client.
     if chosen.is_none() && !form.account.is_empty() {
         form.wallet.clear();
         form.destination.clear();
@@ -417,7 +417,7 @@ async fn preview_withdrawal(
     })
 }
 
-/// Leaves out the user who requests, because nobody approves their own withdrawal.
+/// Leaves out the initiator, who can't approve their own withdrawal.
 fn approver_names(context: &PageContext, quorums: &[Value]) -> String {
     let members = quorums.iter().filter_map(|quorum| quorum.get("group")?.as_array()).flatten();
     let users: BTreeSet<UserId> = members.filter_map(|id| id.as_str()?.parse().ok()).collect();

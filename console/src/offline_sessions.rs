@@ -61,8 +61,8 @@ fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
     awaiting_session.collect()
 }
 
-/// The number on the sealed bag with the signer's seed words. If it was another one at the offline session before, somebody
-/// may have opened the bag.
+/// The number on the sealed bag with the signer's mnemonic. If it was another one at the offline
+/// session before, the bag may have been opened.
 fn seal(offline_session: &Row) -> Markup {
     let seal = offline_session.text("seal");
     match offline_session.text("seal_before") {

@@ -143,7 +143,8 @@ pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>,
     Ok(rows)
 }
 
-/// The changes whose approvals became void since then. They are shown, so that nobody believes that they are in force.
+/// The changes whose approvals became void since then. They are shown, so that no user assumes that
+/// they are in force.
 async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, Failure> {
     let filter = Filter::equals("kind", "policy-change");
     let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;

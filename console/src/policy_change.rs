@@ -25,7 +25,7 @@ use crate::{
 /// The most edits in one proposal. The whole policy is checked after each.
 const MAX_EDITS: usize = 20;
 
-/// What somebody has sent with one of the forms.
+/// What a user has submitted with one of the forms.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum PolicyEdit {

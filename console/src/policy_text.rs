@@ -82,7 +82,8 @@ pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> 
 /// Shortens the amounts in a fact of this policy, and replaces ids by the names that the user may read.
 pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> String {
     const SEPARATORS: [char; 3] = [' ', ',', ';'];
-    // Whoever proposes a policy chooses its labels, so one could imitate an amount or an id. Those are in quotes.
+    // A policy's author chooses its labels, so one could imitate an amount or an id. Those are in
+    // quotes.
     if fact.contains('"') || fact.starts_with("known as ") {
         return fact.to_owned();
     }

@@ -43,7 +43,8 @@ struct Policy {
     since: Markup,
     /// The entries by which policies came into force in the period.
     changes: Vec<Markup>,
-    /// The approvals that a book transfer needs, such as `2 of auto-approvers`. Empty if nobody can book.
+    /// The approvals that a book transfer needs, such as `2 of auto-approvers`. Empty if the policy
+    /// allows none.
     book_transfers: String,
 }
 

@@ -1,7 +1,8 @@
-//! `/compliance/reserves`: whether wallets held what clients were owed, according to the proofs that anybody can check.
+//! `/compliance/reserves`: whether wallets held what clients were owed, according to the proofs
+//! that anyone can check.
 //!
 //! Each proof is an epoch: the server counts balances, the wallets' keys sign, and a user seals the result. Remarks
-//! say what happened to a sealed proof: clients got their files, or somebody confirmed or disputed it.
+//! say what happened to a sealed proof: clients got their files, or it was confirmed or disputed.
 
 use std::collections::BTreeMap;
 

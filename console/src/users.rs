@@ -225,7 +225,8 @@ fn groups(user: &UserView) -> String {
     if user.groups.is_empty() { "–".to_owned() } else { user.groups.join(", ") }
 }
 
-/// Returns the open proposals about one user, or about anybody. Callers who may not read proposals get only their own.
+/// Returns the open proposals about one user, or about all users. Callers who may not read
+/// proposals get only their own.
 fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<WaitingChange> {
     let may_read = context.may("read-proposals");
     context.state(|state| {

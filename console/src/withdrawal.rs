@@ -194,7 +194,7 @@ fn progress(row: &Row) -> String {
     }
 }
 
-/// Leaves the amount out, so that nobody pays the same twice with two clicks.
+/// Leaves the amount out, so that a user can't repeat a payment with two clicks.
 fn repeat_link(row: &Row) -> String {
     let parameters = ["account", "wallet", "destination"]
         .map(|column| format!("{column}={}", encoded(row.text(column))));
@@ -338,7 +338,7 @@ impl Timeline<'_> {
     }
 
     /// What the refused transaction does, beside what was approved. Only for the first refusal of an attempt, and
-    /// `None` if nobody approved the transfer or the transaction can't be read.
+    /// `None` if the transfer has no approvals or the transaction can't be read.
     fn compare_refused(&self, refusal: &Row) -> Option<Markup> {
         let row = self.row;
         let tokens = self.tokens;
@@ -360,7 +360,7 @@ impl Timeline<'_> {
         let to = row.text("destination").to_owned();
         // First what was approved. Other payments are then shown beside nothing.
         payments.sort_by_key(|payment| payment.to != to);
-        // Cancellations and children (CPFP) must pay nobody.
+        // Cancellations and children (CPFP) must pay no third party.
         let mut approved = (attempt.text("purpose") == "payment").then_some(Payment {
             asset,
             to,

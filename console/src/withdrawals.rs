@@ -91,7 +91,7 @@ pub(super) struct InState {
 }
 
 impl InState {
-    /// How many pay somebody, and don't only move money between our wallets.
+    /// How many pay a third party, and don't only move money between our wallets.
     pub(super) fn withdrawals(&self) -> usize {
         self.rows.iter().filter(|row| !row.get("client").is_null()).count()
     }

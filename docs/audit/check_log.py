@@ -3,7 +3,7 @@
 check_log.py EXPORT [EXPECTED-HEAD] [--checkpoint FILE]. EXPORT is a file, or a directory with a manifest.
 
 Line 2k-1 is entry k, line 2k its payload. Prints "ok <entries> <head> <tree root>"; compare them with
-what you got from somebody else: a log that was rewritten from the start is consistent, too. Of a
+what you got from an independent source: a log that was rewritten from the start is consistent, too. Of a
 checkpoint only the log's name, size and root are compared; whose signatures it has is for another program."""
 import base64, hashlib, json, os, sys
 

@@ -2,7 +2,7 @@
 """Checks a Strongroom receipt: check_receipt.py RECEIPT POLICY.
 
 RECEIPT is a C2SP tlog-proof, or several one after the other. POLICY is a C2SP tlog-policy that you got from
-somebody you trust. Written from the specifications, shares no code with Strongroom; needs the package
+a source you trust. Written from the specifications, shares no code with Strongroom; needs the package
 `cryptography` (48 or newer).
 Prints the position, the tree's size, who cosigned when, and then the entry, and its payload or the one event that
 the receipt shows."""
@@ -95,7 +95,7 @@ def check(receipt):
             needed = {"any": 1, "all": len(words) - 2}.get(words[1]) or int(words[1])
             held[words[0]] = sum(held[once(seen, "member", name)] for name in words[2:]) >= needed
         elif kind == "quorum":
-            quorum = held.get(words[0])  # "none" is nobody's name: nothing counts
+            quorum = held.get(words[0])  # "none" names no witness or group: nothing counts
         elif kind[0] != "#":
             sys.exit(f"the policy has a line that begins with {kind}")
     sorted(key[2] for key in logs) == [1, 6] or sys.exit(f"the policy does not name both keys of {origin}")

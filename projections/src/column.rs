@@ -9,7 +9,7 @@ use strongroom_domain::ClientId;
 #[derive(Clone, Copy)]
 pub struct Column {
     pub name: &'static str,
-    /// Explains the column to somebody who has never seen Strongroom.
+    /// Explains the column to a reader who is new to Strongroom.
     pub description: &'static str,
     pub kind: Kind,
     /// An example for the documentation: text, or JSON for [`Kind::Json`]. Other kinds need none.

@@ -5,7 +5,7 @@ use strongroom_store::{ReadError, ReadOnlyError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The file isn't removed, because it may be somebody's only copy of something.
+    /// The file isn't removed, because it may be the only copy of unrelated data.
     #[error("{path} is not a read model of Strongroom: name another file, or remove it yourself")]
     NotOurs { path: String },
     /// Another build created the file, and this program only reads it.

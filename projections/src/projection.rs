@@ -19,7 +19,7 @@ pub struct Projection {
     pub name: &'static str,
     /// What the API calls one row.
     pub row: &'static str,
-    /// Explains the projection to somebody who has never seen Strongroom.
+    /// Explains the projection to a reader who is new to Strongroom.
     pub description: &'static str,
     /// The columns that identify a row. `position` if none do, because no event changes an earlier row.
     pub key: &'static [&'static str],

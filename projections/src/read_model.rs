@@ -2,7 +2,8 @@
 //! read.
 //!
 //! A commit writes a page of each table and index that has changed, however little. So while the log is busy, entries
-//! are *applied* to an open transaction, which is in memory, and *committed* together later. Whoever waits for one of
+//! are *applied* to an open transaction, which is in memory, and *committed* together later. A
+//! caller that waits for one of
 //! these two stages makes it happen at once. After a crash, the entries that weren't committed are applied again.
 
 use crate::{
@@ -27,9 +28,9 @@ use tokio::time::Instant;
 const READER_COUNT: usize = 4;
 /// How long to wait before the log is read again, after it couldn't be read.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// How long new entries are collected before they are applied, unless somebody waits for them.
+/// How long new entries are collected before they are applied, unless a caller waits for them.
 const APPLY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a transaction stays open while the log is busy, unless somebody waits for its commit.
+/// How long a transaction stays open while the log is busy, unless a caller waits for its commit.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clones share the same read model.
@@ -49,7 +50,7 @@ pub struct Projections {
 struct ProjectionStage {
     /// The last entry that has come this far.
     head: watch::Sender<Head>,
-    /// The highest position for which somebody has waited.
+    /// The highest position for which a caller has waited.
     wanted: watch::Sender<u64>,
 }
 
@@ -73,7 +74,7 @@ impl ProjectionStage {
         Err(Behind { wanted: position, reached: self.position() })
     }
 
-    /// Returns as soon as somebody waits for an entry that hasn't come this far.
+    /// Returns as soon as a caller waits for an entry that hasn't come this far.
     async fn until_wanted(&self) {
         let reached = self.position();
         drop(self.wanted.subscribe().wait_for(|wanted| *wanted > reached).await);
@@ -185,7 +186,8 @@ impl Projections {
         let this = self.clone();
         let mut writer = Arc::clone(&self.writer).lock_owned().await;
         let written = tokio::task::spawn_blocking(move || {
-            // An error or a panic closes the connection. That undoes its transaction, so nobody sees half an entry.
+            // An error or a panic closes the connection. That undoes its transaction, so no reader
+            // sees half an entry.
             let db = writer.take().ok_or(RunError::Closed)?;
             let head = work(&db)?;
             // Sent while the lock is held, so that heads arrive in order.

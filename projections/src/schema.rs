@@ -43,7 +43,8 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
 
 /// Makes a read model that is gone once it is closed.
 pub(crate) fn temporary() -> Result<Connection, OpenError> {
-    // Without a name, SQLite uses memory, and a file that nobody else can open if that isn't enough.
+    // Without a name, SQLite uses memory, and a file that no other process can open if that isn't
+    // enough.
     let db = Connection::open("")?;
     db.set_prepared_statement_cache_capacity(STATEMENT_CACHE_SIZE);
     create_tables(&db)?;
@@ -64,7 +65,8 @@ pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
 fn connect(path: &Path) -> Result<Connection, OpenError> {
     let mut db =
         Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
-    // Somebody who looks at the file can lock it. Projections wait, because the server stops if they can't be written.
+    // An external reader of the file can lock it. Projections wait, because the server stops if
+    // they can't be written.
     // SQLite only waits if a transaction begins as one that writes.
     db.busy_timeout(Duration::from_mins(1))?;
     db.set_transaction_behavior(TransactionBehavior::Immediate);

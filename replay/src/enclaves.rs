@@ -70,7 +70,8 @@ impl Collateral {
         Ok(Self { files, now_s })
     }
 
-    /// Verifies that an SGX enclave made `quote` for `report_data`, and that nobody can debug it.
+    /// Verifies that an SGX enclave made `quote` for `report_data`, and that it isn't in debug
+    /// mode.
     fn verify(&self, quote: &[u8], report_data: &[u8]) -> Result<ProvenEnclave, String> {
         // The host's operator can read and change the memory of an enclave in debug mode.
         let verifier = QuoteVerifier::new_prod().allow_debug(false);

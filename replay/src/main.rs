@@ -35,7 +35,8 @@ enum Command {
     Compare(command::compare::Compare),
     /// Create a server's read model from a log, which is verified first.
     Rebuild(command::rebuild::Rebuild),
-    /// Verify a receipt, which proves an entry or one of its events to anybody who knows the keys of the log and its
+    /// Verify a receipt, which proves an entry or one of its events to anyone who knows the keys of
+    /// the log and its
     /// witnesses.
     Receipt(command::receipt::CheckReceipt),
     /// Verify a client's file of a proof of reserves, or derive a whole proof from the log.

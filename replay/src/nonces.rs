@@ -1,4 +1,4 @@
-//! Finds signing nonces that a key used twice. Whoever has both signatures can compute the key.
+//! Finds signing nonces that a key used twice. Anyone with both signatures can compute the key.
 
 use crate::finding::{Fault, Finding};
 use std::collections::HashMap;
@@ -34,7 +34,7 @@ impl Nonces {
                 Some((_, earlier)) => {
                     let message = format!(
                         "entry {position}: key {key} on {network} uses the nonce of entry {earlier} \
-                         again: whoever has both signatures can compute the key"
+                         again: anyone with both signatures can compute the key"
                     );
                     return Err(Finding::at(Fault::NonceReused, position, message));
                 }

@@ -20,7 +20,7 @@ pub(crate) fn exit_codes() -> String {
 
 /// Prints a line of the result.
 pub(crate) fn print_line(text: &str) {
-    // If nobody reads standard output, the exit code still shows the result.
+    // If standard output is closed, the exit code still shows the result.
     let _ = writeln!(io::stdout(), "{text}");
 }
 
@@ -52,7 +52,7 @@ impl Output {
     }
 }
 
-/// Reminds the auditor that nobody can notice a missing end without a pinned head.
+/// Reminds the auditor that truncation can't be detected without a pinned head.
 pub(crate) fn warn_if_unpinned(pins: &Pins) {
     if !pins.have_end() {
         print_line("NOTE without --expect-head or --checkpoint, a truncated log can't be noticed");

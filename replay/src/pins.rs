@@ -64,7 +64,7 @@ pub(crate) struct Pins {
     #[arg(long, value_name = "HASH")]
     pub(crate) genesis: Option<Digest>,
     /// An entry that the log must contain, which you know from elsewhere. Without it or a
-    /// checkpoint, nobody can notice if the end of the log was cut off
+    /// checkpoint, truncation of the log can't be detected
     #[arg(long, value_name = "POSITION:LEAF")]
     expect_head: Option<Head>,
     /// File with a checkpoint that the log must contain, from the server or a witness

@@ -26,7 +26,7 @@ use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
 pub struct Verdict {
     #[serde(flatten)]
     pub whole: LogSummary,
-    /// Equal for everybody who has the same log up to the same entry.
+    /// Equal for every verifier that has the same log up to the same entry.
     pub state_digest: Digest,
     /// The debits and credits of each asset.
     pub balances: BTreeMap<Asset, Totals>,

@@ -22,7 +22,7 @@ use crate::{
 /// Two users who can sign in for the first time, and the withdrawal that waits for one of them.
 #[derive(Clone, Debug)]
 pub struct Newcomers {
-    /// The link of somebody who can only read.
+    /// The link of a read-only user.
     pub viewer: String,
     /// The link of the user whose approval is missing.
     pub approver: String,
@@ -196,7 +196,8 @@ impl Deployment {
         std::fs::remove_file(&file).expect("a removed file");
     }
 
-    /// Does what others do while somebody tries the pages: approvers approve new approval keys, to decisions of
+    /// Does what others do while a newcomer tries the console: approvers approve new approval keys,
+    /// to decisions of
     /// compliance and to the invited approver's proposals, and withdrawals get into blocks. Returns the first error.
     pub fn attend(&self) -> Result<(), String> {
         self.desk.approve_keys()?;
@@ -207,7 +208,7 @@ impl Deployment {
             let asset: Asset = text(transfer, "asset").parse().expect("an asset");
             self.networks.mine(asset.network(), 1);
         }
-        // This is last, so that a proposal which nobody can approve doesn't stop the blocks.
+        // This is last, so that a proposal which no approver can approve doesn't stop the blocks.
         self.desk.approve_newcomers_proposals()
     }
 }

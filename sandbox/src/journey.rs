@@ -129,7 +129,7 @@ impl Desk {
     }
 
     /// Creates a key with all approvals. On networks with account nonces it is in an HSM, on others
-    /// in shares.
+    /// it is an MPC key.
     pub fn key(&self, network: Network) -> String {
         self.key_of(match (network.funds(), network.signs()) {
             (FundsModel::AccountWithMarker | FundsModel::NodeBalance, _)
@@ -222,7 +222,7 @@ impl Desk {
         let path = format!("/wallets/{wallet}/addresses");
         let mut request = json!({"account": account});
         if network == LightningNetwork::NETWORK {
-            // Nobody pays this invoice.
+            // This invoice is never paid.
             request["amount"] = json!("1000");
         }
         text(&self.initiator().post(&path, &request).ok(), "address")
@@ -534,7 +534,7 @@ impl Deployment {
     /// Mines blocks until the wallet has moved an asset from a client's address to its own address,
     /// that of `home`. Returns the transfer.
     pub fn collect(&self, home: &Custody, asset: Asset) -> Value {
-        // The server asks for such a move itself, so nobody is its initiator.
+        // The server requests such an internal transfer itself, so it has no initiator.
         let is_internal_transfer = |transfer: &&Value| {
             transfer["initiator"].is_null()
                 && transfer["destination"] == home.address.as_str()
@@ -705,7 +705,7 @@ impl Deployment {
     }
 
     /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.
-    /// Returns the directory that everybody gets, and one client's file.
+    /// Returns the public directory, and one client's file.
     pub fn prove_reserves(&mut self) -> (PathBuf, PathBuf) {
         self.reconcile();
         self.prove_reserves_into("reserves")
@@ -768,7 +768,8 @@ impl Deployment {
         command.arg("--config").arg(self.desk.institution.officer.config(&self.desk.url));
     }
 
-    /// Exports the last proof to a directory, and its secret beside it. Returns the directory that everybody gets, and
+    /// Exports the last proof to a directory, and its secret beside it. Returns the public
+    /// directory, and
     /// one client's file.
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let directory = self.root.join(name);

@@ -42,7 +42,7 @@ pub struct Account {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct OwnPasskey {
     pub passkey: Passkey,
-    /// Whether its counter went back, so that somebody may have a copy.
+    /// Whether its counter went back, which suggests that it was cloned.
     pub may_be_copied: bool,
 }
 

@@ -1,6 +1,7 @@
-//! Prevents that anybody repeats a request that a service account signed. The server remembers each request's
-//! nonce until its signature expires, but only in memory. After a start, it therefore refuses signatures
-//! from before: another server, or this one before its restart, may have accepted them already.
+//! Prevents the replay of a request that a service account signed. The server remembers each
+//! request's nonce until its signature expires, but only in memory. After a start, it therefore
+//! refuses signatures from before: another server, or this one before its restart, may have
+//! accepted them already.
 
 use std::{
     collections::BTreeSet,

@@ -1,6 +1,6 @@
 //! API tokens: `sr1_<id>_<secret>`. They are in the servers' state, so what the command line revokes, all servers refuse
-//! at once. The server finds a token by its id, and stores only the SHA-256 of its secret. So nobody can use a token with
-//! what the server has stored.
+//! at once. The server finds a token by its id, and stores only the SHA-256 of its secret. So an
+//! attacker can't recover a token from what the server has stored.
 
 use std::collections::BTreeSet;
 

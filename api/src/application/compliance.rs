@@ -52,8 +52,8 @@ fn from_compliance_server() -> Vec<Operation> {
         post("record-list", "/api/v1/lists", Application::read_list)
             .says(
                 "Records what the compliance server read of a sanctions list.",
-                "The compliance server must have signed it. From then on nobody can pay the \
-                 addresses that the list names.",
+                "The compliance server must have signed it. From then on, payments to the \
+                listed addresses are refused.",
             )
             .roles(&[Role::Compliance])
             .step_up()

@@ -1,5 +1,5 @@
-//! The names and e-mail addresses of users. They aren't in the log, so no quorum decides about them, and they give
-//! nobody any right.
+//! The names and e-mail addresses of users. They aren't in the log, so no quorum decides about
+//! them, and they grant no permissions.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -41,7 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
         })
         .says(
             "Returns the caller's name and e-mail address.",
-            "An administrator gets everybody's, also those of users who have left.",
+            "An administrator gets those of all users, including former ones.",
         )
         .roles(NAME_READERS)
         .list_of::<ContactView>(),
@@ -116,7 +116,7 @@ impl ContactView {
 }
 
 impl Application {
-    /// Returns the caller's own name and address, and to an administrator everybody's.
+    /// Returns the caller's own name and address, or those of all users to an administrator.
     pub async fn contacts(&self, caller: &Caller) -> Result<Vec<ContactView>, Failure> {
         let mut contacts = names::contacts(&self.0.parts.state).await?;
         if !caller.roles.contains(&Role::Administrator) {
@@ -135,7 +135,7 @@ impl Application {
     async fn set_contact(self, call: Call<SetContact>) -> Result<ContactView, Failure> {
         let user: UserId = call.id()?;
         let SetContact { name, email } = call.request;
-        // The data of somebody who has left can still be erased.
+        // The data of a former user can still be erased.
         if name.is_some() || email.is_some() {
             self.require_member(user)?;
         }
@@ -151,7 +151,7 @@ impl Application {
         }
         let SetContact { name, email } = call.request;
         let new_contact = Contact { name, email };
-        // The proposal can have the id of somebody who has left, whose name must stay beside what they did.
+        // The proposal can have the id of a former user, whose name must stay beside what they did.
         let edit = |contact: &mut Contact| {
             if contact.name.is_none() && contact.email.is_none() {
                 contact.clone_from(&new_contact);

@@ -109,13 +109,14 @@ impl Application {
             let idempotency = idempotency.clone().part(&place.to_string());
             let command = Command::RecordPartial { transfer: id, partial };
             let outcome = self.execute(&caller, idempotency, command, response).await?;
-            // Without a position, the log had the signature already: somebody else recorded it a moment ago.
+            // Without a position, the log had the signature already: another caller recorded it a
+            // moment ago.
             if outcome.position.is_some() {
                 places.push(u32::from(place));
             }
         }
         if places.is_empty() {
-            let reason = "somebody else has just recorded these signatures";
+            let reason = "another caller has just recorded these signatures";
             return Err(Refusal::new(ErrorCode::AttemptState, reason).into());
         }
         let transaction = id.to_string();

@@ -2,7 +2,7 @@
 //! Only a quorum can lift a freeze or a quarantine. A transfer that was stopped stays so, and can only be requested
 //! again.
 //!
-//! The queue shows officers what they could still stop: approved transfers that nobody has signed.
+//! The queue shows officers what they could still stop: approved transfers that are not signed yet.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -79,7 +79,7 @@ enum Freezing {
 struct SetFreeze {
     /// What to freeze: `everything`, or an object with `wallet`, `client` or `destination`.
     scope: Freezing,
-    /// The reason, in 1 to 500 bytes. Don't name people: nobody can delete it from the log.
+    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
     reason: String,
 }
 
@@ -87,7 +87,7 @@ struct SetFreeze {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StatedReason {
-    /// The reason, in 1 to 500 bytes. Don't name people: nobody can delete it from the log.
+    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
     pub reason: String,
 }
 
@@ -140,7 +140,7 @@ impl Application {
 /// How many rows the queue shows.
 const SHOWN: u32 = 500;
 
-/// An approved transfer that nobody has signed.
+/// An approved transfer that is not signed yet.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Waiting {
     /// A row of the projection about transfers.

@@ -28,7 +28,7 @@ impl IdempotentRequest {
         Ok(Self { key: key.to_owned(), request_sha256: Digest::sha256(request.as_bytes()) })
     }
 
-    /// A request that nobody can repeat.
+    /// A request that the caller can't repeat.
     pub(crate) fn unrepeatable() -> Self {
         Self { key: uuid::Uuid::now_v7().to_string(), request_sha256: Digest::sha256(b"") }
     }

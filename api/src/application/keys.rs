@@ -114,14 +114,14 @@ struct RequestKey {
     /// The signers that hold the key.
     #[schema(value_type = Vec<Uuid>)]
     participants: Vec<SignerId>,
-    /// Only for multisig keys: everybody else who can sign.
+    /// Only for multisig keys: the other parties that can sign.
     #[serde(default)]
     cosigners: Vec<NewCosigner>,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 
-/// Somebody who can sign with a multisig key, for example with a hardware wallet.
+/// A party that can sign with a multisig key, for example with a hardware wallet.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewCosigner {
@@ -346,8 +346,9 @@ fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
     })
 }
 
-/// The change of the signers that hold a key. If nobody leaves and nobody joins, all get new shares. Older
-/// shares can't be combined with the new ones, but enough of them, or of their backup shards, still rebuild the key.
+/// The change of the signers that hold a key. If no participant leaves or joins, all get new
+/// shares. Older shares can't be combined with the new ones, but enough of them, or of their backup
+/// shards, still rebuild the key.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RequestChange {

@@ -257,7 +257,8 @@ impl Application {
     }
 
     /// Returns a proof that the log contains an entry (C2SP tlog-proof), after a checkpoint covers it. If the caller
-    /// wants to show somebody only a part of the entry, `event` is the number of an event, or 0 for the command.
+    /// wants to disclose only a part of the entry, `event` is the number of an event, or 0 for the
+    /// command.
     pub async fn receipt(&self, position: u64, event: Option<usize>) -> Result<String, Failure> {
         let receipts = self.receipts(BTreeSet::from([position])).await?;
         let Some(number) = event else { return Ok(joined_text(&receipts)) };

@@ -172,7 +172,7 @@ impl Application {
         self.bus().now().plus_seconds(expires_in_s.unwrap_or(longest))
     }
 
-    /// As [`Self::expiry`], for a transfer. Nobody can pay an invoice after it has expired.
+    /// As [`Self::expiry`], for a transfer. An invoice can't be paid after it has expired.
     fn transfer_expiry(&self, intent: &Intent, expires_in_s: Option<u64>) -> Timestamp {
         let bus = self.bus();
         let longest = bus.read(|state| state.transfer_lifetime_s(intent.wallet));

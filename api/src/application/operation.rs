@@ -82,7 +82,7 @@ pub struct Operation {
     pub needs_key: bool,
     /// The longest body. `None`: as configured.
     pub max_body_bytes: Option<usize>,
-    /// The web pages that show the same. Whoever may use the operation may open them.
+    /// The web pages that show the same. Any caller who may use the operation may open them.
     pub pages: &'static [&'static str],
     /// The parameters of the query, as the OpenAPI document describes them.
     pub query: Vec<Value>,
@@ -126,7 +126,8 @@ where
     Operation { query, ..Operation::new(name, path, read, run) }
 }
 
-/// An operation that changes something. Nobody may use it until [`Operation::roles`] says who.
+/// An operation that changes something. No caller may use it until [`Operation::roles`] grants
+/// access.
 pub(super) fn post<B, R, F>(
     name: &'static str,
     path: &'static str,

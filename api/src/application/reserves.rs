@@ -60,7 +60,7 @@ struct SealReserves {
 struct AbortReserves {
     /// The proof's number.
     epoch: u32,
-    /// The reason, in 1 to 500 bytes. Don't name people: nobody can delete it from the log.
+    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
     reason: String,
 }
 
@@ -74,13 +74,13 @@ struct RemarkReserves {
     /// log. `disputed`: something is wrong with it.
     #[schema(value_type = String, example = "confirmed")]
     remark: Remark,
-    /// An explanation, in 1 to 500 bytes. Don't name people: nobody can delete it from the log.
+    /// An explanation, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
     reason: String,
 }
 
 impl Application {
     /// `unproven` must be the present number of wallets whose keys haven't signed. Otherwise the command is refused, so
-    /// nobody leaves out more wallets than they know of. `hidden` is a hash.
+    /// the caller never leaves out more wallets than they know of. `hidden` is a hash.
     async fn seal_reserves(
         self,
         call: Call<SealReserves>,

@@ -30,7 +30,7 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// The most results. Whoever gets so many should look for something more exact.
+/// The maximum number of results. A caller who gets this many should narrow the query.
 const MAX_RESULTS: usize = 20;
 
 /// What to look for.

@@ -51,7 +51,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .says(
             "Says what the policy would decide about a transfer, and what the network would take.",
             "This records nothing, so it needs no `Idempotency-Key`. The response can change before \
-             somebody requests the transfer, for example because a limit is used up.",
+             the transfer is requested, for example because a limit is used up.",
         )
         .permission(Permission::reading(&[Role::Initiator]).for_one_client())
         .without_key()
@@ -175,7 +175,7 @@ impl Application {
         Ok(intent)
     }
 
-    /// Decides like `request_transfer`, but records nothing and asks nobody.
+    /// Decides like `request_transfer`, but records nothing and requests no approvals.
     pub async fn preview_transfer(
         &self,
         caller: &Caller,
@@ -275,7 +275,7 @@ impl Application {
         let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
         let initiator = initiator.ok_or_else(|| {
             let reason =
-                "nobody requested it, because it stays in our wallets: an officer can stop it";
+                "an internal transfer has no initiator, but an officer can stop it";
             Refusal::new(ErrorCode::NotTheInitiator, reason)
         })?;
         if caller.user != initiator {
@@ -302,11 +302,11 @@ impl Application {
         let row = self.transfer(&call.caller, id).await?;
         let state = row.text("state").to_owned();
         if ["pending-screening", "awaiting-approval"].contains(&state.as_str()) {
-            let reason = "the transfer isn't approved yet, so nobody signs it";
+            let reason = "the transfer isn't approved yet, so it can't be signed";
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         if !["approved", "signing", "signed", "broadcast", "confirmed"].contains(&state.as_str()) {
-            let reason = format!("the transfer is {state}, so nobody signs it");
+            let reason = format!("the transfer is {state}, so it can't be signed");
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         let attempt_and_refusals = self.read(move |view| {

@@ -139,7 +139,7 @@ responses! {
     TransactionCanceled {
         /// The transfer's id.
         transaction: String,
-        /// The proposal that nobody needs to vote on any more.
+        /// The proposal that no longer needs votes.
         proposal: String,
     }
     /// The vote that was recorded.
@@ -294,12 +294,12 @@ views! {
         /// All public keys and how many must sign, as a text that other wallet software understands
         /// (BIP 380).
         descriptor: String,
-        /// Everybody who can sign.
+        /// All parties that can sign.
         cosigners: Vec<KeyCosigner>,
         /// The text that each cosigner signs. `strongroom-signer offline prove` shows it again.
         message: String,
     }
-    /// Somebody who can sign with a multisig key.
+    /// A party that can sign with a multisig key.
     KeyCosigner {
         /// The cosigner's place in the key's descriptor, starting at 1.
         place: u16,
@@ -455,8 +455,8 @@ views! {
         /// The networks that have a node, and the server's own projections.
         comparisons: Vec<Comparison>,
         /// Contracts that have paid our addresses in tokens that the policy doesn't admit, or in items in which
-        /// the client has no account, since the server started. Nobody is credited, and most are advertising or
-        /// fraud.
+        /// the client has no account, since the server started. No account is credited, and most
+        /// are advertising or fraud.
         ignored_tokens: Vec<IgnoredToken>,
         /// The service accounts that compare the log with chain nodes of their own.
         observers: Vec<ObserverStatus>,
@@ -578,7 +578,7 @@ pub struct PolicyDocument;
 pub struct Witnessing;
 
 views! {
-    /// What would happen if somebody requested the transfer now.
+    /// What would happen if the transfer were requested now.
     TransferPreview {
         /// The rule of the policy that would forbid the transfer. Empty: users could approve it.
         code: Option<String>,
@@ -587,7 +587,8 @@ views! {
         /// The result of each rule of the policy, who would have to approve, and how long the transfer would wait.
         #[schema(value_type = Option<PolicyDecision>)]
         decision: Option<Json>,
-        /// The most that the network would take at today's fees, in its own currency. Empty: nobody can tell now.
+        /// The most that the network would take at today's fees, in its own currency. Empty if it
+        /// can't be estimated now.
         #[schema(value_type = Option<String>, example = "1540")]
         fee: Option<Amount>,
         /// The reason why `fee` is empty.
@@ -623,7 +624,7 @@ views! {
         /// If several users or machines sign for the wallet: who can sign, and who has.
         cosigners: Vec<Cosigning>,
     }
-    /// Somebody who can sign for a multisig wallet.
+    /// A party that can sign for a multisig wallet.
     Cosigning {
         /// The cosigner's place in the wallet's descriptor, starting at 1.
         place: usize,
@@ -657,7 +658,7 @@ views! {
         /// The vote that the text gives: `approve` or `reject`.
         #[schema(value_type = String)]
         vote: strongroom_domain::approval_message::Vote,
-        /// The text to sign, byte by byte. Empty if nobody can vote any more.
+        /// The text to sign, byte by byte. Empty if voting has closed.
         approval_message: Option<String>,
     }
     /// The text that approves several proposals with one signature.
@@ -693,7 +694,7 @@ views! {
         /// What is wrong, for humans to read.
         reason: String,
     }
-    /// Everybody who may do something here.
+    /// All users and service accounts.
     Users {
         /// All users.
         users: Vec<UserView>,

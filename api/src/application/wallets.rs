@@ -112,7 +112,7 @@ impl Application {
             let reason = "this credential is limited to some clients: name one of them in `client`";
             Refusal::new(ErrorCode::RoleMissing, reason).into()
         })?;
-        // Otherwise a typing error would make a new client, whose deposits nobody looks for.
+        // Otherwise a typing error would make a new client, whose deposits would go unnoticed.
         if let Some(client) = request.client
             && !self.bus().read(|state| {
                 state.account_holders.contains_key(&client)
@@ -123,7 +123,8 @@ impl Application {
         }
         let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
-        // A client has one account in a token, which the first deposit opens if nobody did before.
+        // A client has one account in a token, which the first deposit opens if it doesn't exist
+        // yet.
         let account = if asset.is_native() {
             AccountId(Uuid::now_v7())
         } else {
@@ -356,7 +357,7 @@ impl Application {
     /// channel.
     ///
     /// Our money in a channel still belongs to the wallet's node. So this is an internal transfer from the wallet to
-    /// itself, which nobody approves. The policy limits the peers, and what it costs.
+    /// itself, which needs no approval. The policy limits the peers, and what it costs.
     async fn move_channel(self, call: Call<MoveChannel>) -> Result<views::ChannelMoved, Failure> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request: channel, idempotency, .. } = call;
@@ -418,7 +419,7 @@ struct ChangeLabel {
     /// What gets the label: `wallet-`, `signer-`, `client-` or `account-`, followed by the id.
     #[schema(value_type = String)]
     labeled: LabelTarget,
-    /// The label, in 1 to 200 characters. Don't name people: nobody can delete it from the log.
+    /// The label, in 1 to 200 characters. Don't name people: it can't be deleted from the log.
     #[schema(value_type = String)]
     label: Label,
 }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::authorization::{LoadShedding, OPERATORS};
 
-/// Everybody who may look over webhooks. Only administrators can send a message again.
+/// The roles that may inspect webhooks. Only administrators can send a message again.
 const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administrator];
 
 /// The operations of this file.

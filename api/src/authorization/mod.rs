@@ -30,16 +30,17 @@ macro_rules! readers_and {
     };
 }
 
-/// Everybody who may read about custody. An administrator runs the system, but sees no funds.
+/// The roles that may read about custody. An administrator runs the system, but sees no funds.
 pub const READERS: &[Role] = readers_and![];
 
-/// Everybody who may follow the log: the [`READERS`], and observers.
+/// The roles that may follow the log: the [`READERS`], and observers.
 pub const LOG_READERS: &[Role] = readers_and![Role::Observer];
 
-/// Everybody who may read the names of users. Observers may not, because other companies run them.
+/// The roles that may read the names of users. Observers may not, because other companies run them.
 pub const NAME_READERS: &[Role] = readers_and![Role::Administrator];
 
-/// Everybody who may see alerts, because an alert names the role that can end it. Regulators can end none.
+/// The roles that may see alerts, because an alert names the role that can end it. Regulators can
+/// end none.
 pub const OPERATORS: &[Role] = &[
     Role::Viewer,
     Role::Initiator,
@@ -65,7 +66,7 @@ pub struct Settings {
     /// Whether API tokens may use operations for which a user in a browser must step up. Default:
     /// yes, because scripts can't step up.
     pub tokens_skip_step_up: bool,
-    /// Whether anybody may read log entries. It is set in `[transparency]`.
+    /// Whether unauthenticated callers may read log entries. It is set in `[transparency]`.
     #[serde(skip)]
     pub public_entries: bool,
 }
@@ -79,12 +80,13 @@ impl Default for Settings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Who {
     Anybody,
-    /// Everybody who has signed in.
+    /// Any authenticated caller.
     Callers,
     /// Users in a browser.
     Sessions,
     Roles(&'static [Role]),
-    /// Whoever may use one of the kinds: the operations that have this one's name as a prefix.
+    /// Any caller who may use one of the kinds: the operations that have this one's name as a
+    /// prefix.
     AnyKind,
 }
 
@@ -126,7 +128,7 @@ impl Permission {
         Self::new(Who::Anybody)
     }
 
-    /// Everybody who has signed in, also service accounts.
+    /// Any authenticated caller, including service accounts.
     pub const fn callers() -> Self {
         Self { concerns_one_client: true, ..Self::new(Who::Callers) }
     }
@@ -197,7 +199,7 @@ impl Authorization {
         Self { settings, permissions }
     }
 
-    /// Whether somebody who has not signed in may use the operation.
+    /// Whether an unauthenticated caller may use the operation.
     pub fn permits_anybody(&self, operation: &str) -> bool {
         self.permissions.get(operation).is_some_and(|permission| permission.who == Who::Anybody)
     }

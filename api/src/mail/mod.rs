@@ -1,6 +1,7 @@
 //! Tells users by e-mail that something waits for them. The job compares what waits for a user now with what their
 //! last message was about, which the server's state stores. So it needs no queue: a restart or a takeover loses
-//! nothing, one message covers everything that is new, and nobody hears of something that is over.
+//! nothing, one message covers everything that is new, and no user is notified of something that is
+//! over.
 //!
 //! A message consists of fixed sentences, counts and links. It repeats no text of a proposal or an alert, because those
 //! can contain amounts, addresses and names.
@@ -39,7 +40,7 @@ const MICROS_PER_DAY: u64 = 86_400_000_000;
 const FOOTER: &str = "Read on the page what this is about, and decide only there.\n\
                       Strongroom never asks for a code or a password by e-mail.";
 
-/// The job. Its items are the users, so one whose address is refused holds up nobody else.
+/// The job. Its items are the users, so one whose address is refused doesn't block the others.
 pub struct Mailer {
     pub config: MailConfig,
     pub origins: PageOrigins,
@@ -185,8 +186,8 @@ impl Mailer {
         topics.collect()
     }
 
-    /// Returns the deposits that only a sanctions list holds, which raise no alert. Anybody can send dust from a listed
-    /// address, so they share one id, and cause at most one message a day.
+    /// Returns the deposits that only a sanctions list holds, which raise no alert. Anyone can send
+    /// dust from a listed address, so they share one id, and cause at most one message a day.
     fn listed_deposits(&self, state: &State, now: Timestamp) -> Vec<MailTopic> {
         let day = now.micros().div_euclid(MICROS_PER_DAY);
         let deposits = state.checked_deposits.iter();
@@ -239,7 +240,7 @@ impl Mailer {
             let action = "correct this user's e-mail address, or see the mail server's log";
             return wait.alert(Role::Administrator, action);
         }
-        let action = "restore the mail server, or correct [mail]: nobody gets e-mail now";
+        let action = "restore the mail server, or correct [mail]: no e-mail is being delivered";
         wait.alert(Role::Administrator, action).shared("mail-server")
     }
 }

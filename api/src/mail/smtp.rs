@@ -104,7 +104,7 @@ impl MailConfig {
         let sender = &self.from;
         let date = httpdate::fmt_http_date(SystemTime::now()).replace("GMT", "+0000");
         let id = format!("{}@{}", Uuid::new_v4(), sender.0.domain());
-        // `Auto-Submitted` keeps programs from responding that somebody is on holiday (RFC 3834, section 5).
+        // `Auto-Submitted` suppresses out-of-office replies (RFC 3834, section 5).
         let message = format!(
             "From: Strongroom <{sender}>\nTo: {recipient}\nSubject: {subject}\nDate: {date}\n\
              Message-ID: <{id}>\nAuto-Submitted: auto-generated\n\n{body}"

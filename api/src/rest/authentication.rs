@@ -43,7 +43,8 @@ pub async fn check(
         let _slot = shared.rates.slot(load, Holder::Stranger(network_of(peer.0)))?;
         return Ok(next.run(request).await);
     }
-    // Whoever guesses tokens or signatures is soon told only that there were too many requests.
+    // An attacker who guesses tokens or signatures is soon told only that there were too many
+    // requests.
     let count_guess = |failure: Failure| {
         if matches!(failure, Failure::Unauthenticated | Failure::RequestSignature(_)) {
             return shared.rates.failed(peer.0).err().unwrap_or(failure);
@@ -76,7 +77,7 @@ pub async fn check_caller(
     Ok(next.run(request).await)
 }
 
-/// A route without an operation is refused, because nobody has decided who may use it.
+/// A route without an operation is refused, because no permission is defined for it.
 fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
     operations::for_route(method.as_str(), route.as_str())
         .ok_or_else(|| Refusal::new(ErrorCode::RoleMissing, "this route isn't available").into())

@@ -26,7 +26,7 @@ use crate::{
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.
 const KEPT: usize = 10_000;
-/// How many messages a counterparty VASP can send each minute. Whoever sends more must repeat them later.
+/// How many messages a counterparty VASP can send each minute. It must retry any excess later.
 const MESSAGES: NonZeroU32 = NonZeroU32::MIN.saturating_add(599);
 
 pub struct RateLimits {

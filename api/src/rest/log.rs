@@ -19,7 +19,7 @@ use crate::{application::Application, caller::Caller};
 const A_MOMENT: &str = "no-cache";
 /// A tile never changes.
 const FOR_EVER: &str = "public, max-age=31536000, immutable";
-/// Entries never change, but not everybody may see them.
+/// Entries never change, but not every caller may see them.
 const FOR_EVER_HERE: &str = "private, max-age=31536000, immutable";
 
 /// Returns the newest checkpoint as a signed note (C2SP tlog-checkpoint).
@@ -79,8 +79,8 @@ pub(super) struct Shown {
 
 /// Returns a receipt: a proof that the log contains an entry (C2SP tlog-proof).
 ///
-/// Anybody can check it without trusting this server. If the newest checkpoint doesn't cover the entry
-/// yet, the response takes a few seconds.
+/// Anyone can check it without trusting this server. If the newest checkpoint doesn't cover the
+/// entry yet, the response takes a few seconds.
 #[utoipa::path(get, path = "/api/v1/receipts/{position}", tag = "log",
     params(("position" = u64, Path, description = "The entry's number, starting at 1."), Shown),
     responses((status = 200, description = "The receipt.", body = String,

@@ -92,8 +92,9 @@ static OTHERS: &[Other] = &[
             ("POST", "/api/v1/sign-in/recovery-code"),
         ],
     ),
-    // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up, because somebody
-    // who signed in with a recovery code has no passkey yet, and `sign_in/enrollment.rs` the invitation.
+    // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,
+    // because a user who signed in with a recovery code has no passkey yet, and
+    // `sign_in/enrollment.rs` the invitation.
     ("read-session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
     ("end-session", SESSION, &[("DELETE", "/api/v1/session")]),
     (

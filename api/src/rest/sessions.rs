@@ -61,7 +61,7 @@ struct SessionView {
     began_at: String,
     /// When the session was last used.
     seen_at: String,
-    /// When the session ends if nobody uses it.
+    /// When the session ends if it stays idle.
     ends_at: String,
     /// When the user last proved who they are, from the address that they use now.
     stepped_up_at: Option<String>,
@@ -74,7 +74,7 @@ struct SessionList {
     items: Vec<SessionView>,
 }
 
-/// New recovery codes. Nobody can see them again.
+/// New recovery codes. They are shown only once.
 #[derive(Serialize, ToSchema)]
 struct RecoveryCodes {
     /// The codes. Each works once.
@@ -169,9 +169,9 @@ impl SignInState {
         (StatusCode::NO_CONTENT, AppendHeaders([(SET_COOKIE, cookie)])).into_response()
     }
 
-    /// Reads a request of somebody who isn't signed in. It can't come from another site, which could sign
-    /// a user in as somebody else. It counts as a failure before anybody knows whether it is one, so that guessing is
-    /// limited.
+    /// Reads a request from an unauthenticated caller. It can't come from another site, which could
+    /// sign a user in to another account. It counts as a failure before its outcome is known, so
+    /// that guessing is limited.
     async fn read_unauthenticated<T: serde::de::DeserializeOwned>(
         &self,
         from: Peer,
@@ -185,7 +185,7 @@ impl SignInState {
 
 /// Begins to sign in with a passkey.
 ///
-/// The response doesn't say whether anybody has this name.
+/// The response doesn't reveal whether any user has this name.
 #[utoipa::path(post, path = "/api/v1/sign-in/passkey", tag = "sign-in", security(()),
     request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]

@@ -94,7 +94,8 @@ impl SignIn {
         Ok(Some((CurrentSession { secret: Arc::new(secret), session }, caller)))
     }
 
-    /// Finds the service account that signed a request. Whoever reads the body must compare it with its digest.
+    /// Finds the service account that signed a request. The code that reads the body must compare
+    /// it with its digest.
     pub fn by_signature(&self, request: &request::Parts, from: IpAddr) -> Result<Caller, Failure> {
         let now = self.now();
         let claimed =
@@ -137,7 +138,7 @@ impl SignIn {
                     .to_owned(),
             ));
         }
-        // Last, so that nobody else can use up the service account's nonces.
+        // Last, so that an attacker can't use up the service account's nonces.
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
             return Err(Failure::RequestSignature("this nonce was used before: choose a new one"));
         }

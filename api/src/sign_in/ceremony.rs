@@ -17,7 +17,8 @@ use crate::failure::Failure;
 
 /// How long a user has to use their passkey, in seconds.
 const OPEN_S: u64 = 5 * 60;
-/// Each ceremony is filled up to a multiple of this, because its length would show whether somebody has the name.
+/// Each ceremony is filled up to a multiple of this, because its length would show whether a user
+/// has the name.
 const BLOCK_BYTES: usize = 8192;
 const CONTEXT: &str = "strongroom/sign-in/ceremony/v1";
 

@@ -20,7 +20,7 @@ use crate::failure::Failure;
 
 pub struct Enrolled {
     pub signed_in: SignedIn,
-    /// The user must write them down, because nobody can read them again.
+    /// The user must write them down, because they are shown only once.
     pub recovery_codes: Vec<String>,
 }
 
@@ -62,7 +62,7 @@ impl SignIn {
         let user = self.invited(&invitation)?;
         let name = normalized_name(name);
         require_name(&name)?;
-        // Only the passkey claims it, but the user should learn now if somebody else has it.
+        // Only the passkey claims it, but the user should learn now if another user has it.
         self.claim_name(user, &name).await?;
         let invited = Invited { invitation, user, name: name.clone() };
         self.begin_registration(user, &name, &[], |state| Ceremony::Enroll { invited, state })
@@ -127,13 +127,13 @@ impl SignIn {
         }
     }
 
-    /// The change that gives the user this name. Fails if somebody else has it.
+    /// The change that gives the user this name. Fails if another user has it.
     async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<Change>, Failure> {
         let key = self.name_key(name)?;
         match self.users.0.get::<UserId>(&key).await? {
             Some(owner) if owner.value == user => Ok(vec![owner.keep()]),
             Some(_) => {
-                let reason = "somebody else has this name: choose another one";
+                let reason = "another user has this name: choose another one";
                 Err(Failure::Malformed(reason.to_owned()))
             }
             None => Ok(vec![self.users.0.create(&key, &user)?]),
@@ -150,8 +150,8 @@ impl SignIn {
     }
 }
 
-/// Ends all invitations of the governance configuration, because nobody knows any more which were used. Otherwise whoever has somebody's
-/// old one could create that user's passkey.
+/// Ends all invitations of the governance configuration, because the record of which were used is
+/// lost. Otherwise an attacker with a user's old invitation could create that user's passkey.
 pub(super) async fn end_invitations(
     users: &Users,
     governance: &GovernanceView,

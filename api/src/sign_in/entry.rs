@@ -1,5 +1,5 @@
-//! Signs users in with a passkey or a recovery code. A name without an account gets the same responses, so nobody can
-//! find out names.
+//! Signs users in with a passkey or a recovery code. A name without an account gets the same
+//! responses, so an attacker can't enumerate names.
 
 use std::net::IpAddr;
 
@@ -43,7 +43,8 @@ impl SignIn {
         Ok(signed_in)
     }
 
-    /// Wrong codes lock nothing, because nobody can guess 80 random bits. A lock would let strangers keep users out.
+    /// Wrong codes lock nothing, because 80 random bits can't be guessed. A lock would let
+    /// attackers lock users out.
     pub async fn by_recovery_code(
         &self,
         name: &str,
@@ -66,7 +67,7 @@ impl SignIn {
         };
         let signed_in = self.users.change(user, now, begin).await;
         if signed_in.is_ok() {
-            tracing::warn!(%user, %from, "somebody signed in with a recovery code");
+            tracing::warn!(%user, %from, "a user signed in with a recovery code");
         } else {
             // The log gets only a pseudonym, because a name is personal, and users type secrets into the wrong
             // field.
@@ -76,17 +77,18 @@ impl SignIn {
         signed_in
     }
 
-    /// [`NOBODY`] if nobody has the name.
+    /// Returns [`UNKNOWN_USER`] if no user has the name.
     async fn user_named(&self, name: &str) -> Result<UserId, Failure> {
         let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map_or(NOBODY, |owner| owner.value))
     }
 
-    /// The key of the value that says whose sign-in name this is. Whoever reads the database learns no names.
+    /// The key of the value that says whose sign-in name this is. An attacker who reads the
+    /// database learns no names.
     pub(super) fn name_key(&self, name: &str) -> Result<String, Failure> {
         Ok(format!("name/{}", hex::encode(self.pseudonym("name", name)?)))
     }
 }
 
-/// The id for names without an account. Nobody has it.
+/// The id for names without an account. No user has it.
 const NOBODY: UserId = UserId(uuid::Uuid::nil());

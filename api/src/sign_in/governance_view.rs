@@ -40,7 +40,7 @@ impl GovernanceView {
         self.read(|state| Some(state.governance.in_force().ok()?.users.get(&user)?.roles.clone()))
     }
 
-    /// Everybody's newest invitation.
+    /// Each user's newest invitation.
     pub fn invitations(&self) -> Vec<(UserId, Digest)> {
         let invitations = |state: &State| {
             let users = state.governance.in_force().ok()?.users.values();

@@ -1,7 +1,8 @@
 //! Passkeys (WebAuthn), always with user verification. Names without an account seem to have some, too, so that
 //! strangers can't find out who has an account.
 //!
-//! A passkey can count how often it is used. If the count goes back, somebody may have copied the passkey.
+//! A passkey can count how often it is used. If the count goes back, an attacker may have cloned
+//! the passkey.
 
 use std::sync::Arc;
 
@@ -75,7 +76,7 @@ impl SignIn {
     /// Invents passkeys for a name that has none. They are the same each time, and look like real ones.
     /// Half of all names seem to have one, a quarter two.
     pub(super) fn made_up_passkeys(&self, name: &str) -> Result<Vec<Passkey>, Failure> {
-        // Number and length come from a hidden value, because everybody sees the ids.
+        // Number and length come from a hidden value, because any caller can see the ids.
         let hidden = self.pseudonym("passkeys", name)?;
         let count = hidden.first().map_or(0, |byte| byte.trailing_ones().min(2));
         let mut passkeys = Vec::new();
@@ -89,7 +90,7 @@ impl SignIn {
     }
 
     /// Verifies the proof of a passkey, and changes the credentials of its user. Each proof is accepted once, by one
-    /// server: otherwise somebody who has read a request could send it again.
+    /// server: otherwise an attacker who has read a request could replay it.
     pub(super) async fn prove<T>(
         &self,
         ceremony: &str,

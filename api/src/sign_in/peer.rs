@@ -15,8 +15,9 @@ pub struct Peer(pub IpAddr);
 impl Peer {
     /// Returns the nearest address that isn't a trusted proxy's. A proxy that names none is the caller itself.
     ///
-    /// Fails if a proxy names one that can't be read. Otherwise all its callers would count as one: a stranger could
-    /// exhaust their common rate limit, and tokens for certain networks would work for nobody or for everybody.
+    /// Fails if a proxy names one that can't be read. Otherwise all its callers would count as one:
+    /// an attacker could exhaust their common rate limit, and tokens for certain networks would
+    /// work for all callers or for none.
     pub fn from_request(
         socket: SocketAddr,
         headers: &HeaderMap,

@@ -1,7 +1,8 @@
 //! Requests that a service account signed: HTTP message signatures (RFC 9421) with Ed25519.
 //!
-//! A signature covers everything that decides what the request does, so nobody can change it on its way. It is valid
-//! for at most a minute, and its nonce is accepted only once, so nobody can send it again.
+//! A signature covers everything that decides what the request does, so an attacker can't alter it
+//! in transit. It is valid for at most a minute, and its nonce is accepted only once, so it can't
+//! be replayed.
 
 use axum::http::{HeaderMap, HeaderName, Method, Uri};
 use ed25519_dalek::{Signature, VerifyingKey};

@@ -105,7 +105,7 @@ impl Site {
     }
 
     /// The error if no trusted proxies are configured. Without them all callers would have the proxy's address, so one
-    /// stranger's wrong guesses would lock out everybody.
+    /// attacker's wrong guesses would lock out all users.
     pub(super) fn without_proxies(&self) -> SiteError {
         let reason = "with https there is a proxy in front of the server: set its addresses in trusted_proxies";
         SiteError { origin: self.origin_text.clone(), reason: reason.to_owned() }

@@ -140,7 +140,8 @@ impl SignIn {
         }
     }
 
-    /// Sessions by invitation have none: the user's older account belongs to whoever has its passkeys.
+    /// Sessions by invitation have none: the user's older account belongs to the holder of its
+    /// passkeys.
     async fn account(&self, current: &CurrentSession) -> Result<Account, Failure> {
         if current.session.invitation.is_some() {
             let reason = "until you have created a passkey, you can only read";

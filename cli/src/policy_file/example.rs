@@ -116,7 +116,7 @@ impl Examples {
     }
 }
 
-/// Invents users, so that each group has the given size. Nobody is in two of them.
+/// Invents users, so that each group has the given size. No user is in two of them.
 pub(crate) fn invent_groups(sizes: impl IntoIterator<Item = (Label, u8)>) -> Groups {
     let mut users = (1..).map(|number| UserId(Uuid::from_u128(number)));
     let group = |(name, size): (Label, u8)| (name, users.by_ref().take(size.into()).collect());
@@ -149,7 +149,8 @@ impl Example {
         let refusals = decision.verdicts.iter().filter(|verdict| !verdict.passed);
         let refusing: BTreeSet<_> = refusals.map(|verdict| &verdict.rule).collect();
         let actual = listed(&refusing);
-        // Some refusals follow from others. For example, if no tier fits, nobody can approve, which is refused, too.
+        // Some refusals follow from others. For example, if no tier fits, no user can approve,
+        // which is refused, too.
         let is_own =
             |id: &&Label| self.by.contains(*id) || policy.rules.iter().any(|rule| rule.id == **id);
         let has_expected_refusals = refusing.iter().copied().filter(is_own).eq(&self.by);

@@ -8,7 +8,7 @@
 //! expects, or if the log stops, the bus stops too, because its state may be wrong. A restart reads the
 //! log again. There is no other recovery.
 //!
-//! A log must have only one bus, which the store ensures. If somebody else appends nevertheless,
+//! A log must have only one bus, which the store ensures. If another writer appends nevertheless,
 //! the bus notices at its next append and stops. Callers whose commands were decided meanwhile get
 //! [`CommandError::Corrupt`].
 
@@ -109,7 +109,7 @@ impl Bus {
     }
 
     /// Reads the state. It may include entries that aren't durable yet, so use it to prepare a
-    /// command, but never to tell anybody what happened. Panics if `look` uses a bus, because that would
+    /// command, but never to report an outcome. Panics if `look` uses a bus, because that would
     /// wait for the lock that this method holds.
     #[track_caller]
     pub fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
@@ -136,7 +136,7 @@ impl Bus {
             let context = proposal_context(state, proposal)?;
             let votes = state.proposals.get(&proposal).and_then(|proposal| proposal.votes());
             // The approval message names the entry that opened the proposal by its hash. Until that entry is durable, a crash
-            // can put another one in its place, and then nobody could use the signature.
+            // can put another one in its place, and then the signature would be unusable.
             let votes = votes.filter(|_| context.opened_at.position <= durable);
             let not_open = || Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open");
             let votes = votes.ok_or_else(not_open)?;

@@ -45,7 +45,7 @@ impl Ceremonies {
             }
         };
         let result = match result {
-            // A restarted signer has lost its secrets, and without them nobody can finish the ceremony.
+            // A restarted signer has lost its secrets, and without them the ceremony can't finish.
             Err(Stop::Restart(reason) | Stop::Fail { reason, culprit: None }) => {
                 self.fail(key, reason).await
             }

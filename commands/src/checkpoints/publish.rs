@@ -142,7 +142,7 @@ impl Publisher {
     }
 
     /// Writes the newest checkpoint to disk, and only then shows it to outsiders. After a crash here the
-    /// file contains an older checkpoint, and nobody outside has seen a newer one.
+    /// file contains an older checkpoint, and no outsider has seen a newer one.
     async fn keep(&self) -> Result<Next, StepError> {
         let Shared { checkpoint_cache, on_disk, health, .. } = &*self.0;
         let Some(newest) = checkpoint_cache.newest() else { return Ok(Next::Done) };

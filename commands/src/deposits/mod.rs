@@ -12,7 +12,8 @@
 //!   self-destruct, or as a withdrawal of the beacon chain, and tokens that
 //!   arrived before a quorum admitted them. [Reconciliation](crate::reconciliation) finds them, and a quorum credits
 //!   them.
-//! - Tokens that no quorum has admitted, and items in which the client has no account. Anybody can make some and send
+//! - Tokens that no quorum has admitted, and items in which the client has no account. Anyone can
+//!   make some and send
 //!   them.
 //! - Payments of others to a change address. They belong to no account.
 //! - A deposit that the domain refuses to record. A line in the program's log names it, and it is
@@ -430,7 +431,7 @@ impl Reader<'_> {
     ) -> Result<bool, StepError> {
         self.bus().read(|state| memory.index.refresh(state));
         if memory.index.is_empty() && memory.block_history.next() <= tip.height {
-            // The tip is older than the first address: nobody has paid it yet.
+            // The tip is older than the first address: it can't have received a payment yet.
             memory.block_history.push(tip.clone());
         }
         let started = Instant::now();
@@ -581,7 +582,7 @@ impl Reader<'_> {
             return Ok(None);
         };
         let id = DepositId::derive(self.network, place);
-        // Our own internal transfer is nobody's deposit, and no reorg undoes a finalized one.
+        // Our own internal transfer is not a deposit, and no reorg undoes a finalized one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
             state.moved.contains(&own)

@@ -65,8 +65,9 @@ pub(super) struct Choosing<'a> {
     pub(super) rejected: &'a Rejected,
 }
 
-/// The most addresses or UTXOs that are considered for each asset. There is a limit because nobody else can use the bus
-/// meanwhile. If so many wait for gas or lower fees, the others wait too.
+/// The most addresses or UTXOs that are considered for each asset. There is a limit because no
+/// other task can use the bus meanwhile. If so many wait for gas or lower fees, the others wait
+/// too.
 pub(super) const MAX_CANDIDATES: usize = 1_000;
 
 /// The maximum number of UTXOs that one internal transfer spends.

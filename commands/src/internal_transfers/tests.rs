@@ -257,7 +257,8 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     assert_eq!(chosen(&state, &tokens, &limits, 450), needs);
 }
 
-/// Otherwise each deposit would hold up everybody while fees are high, because a million addresses can wait.
+/// Otherwise each deposit would block all other commands while fees are high, because a million
+/// addresses can wait.
 #[test]
 fn a_step_considers_a_limited_number_of_addresses() {
     let mut state = rotated(50_000);

@@ -166,12 +166,12 @@ impl Proofs {
 
     async fn sign_together(&self, session: &SigningSession<'_>) -> Result<Bytes, Stop> {
         let signatures = session.run(&self.signers).await.map_err(|error| {
-            // The text moves nothing, so nobody collects evidence of who cheated.
+            // The text moves nothing, so no evidence of cheating is collected.
             let (reason, culprit) = match error {
                 SessionError::Interrupted(responses) => {
                     let first = responses.into_iter().next();
                     let reason = first.map(|(signer, response)| describe_failure(signer, response));
-                    // Another signer may have sent them something wrong, so nobody is blamed.
+                    // Another signer may have sent them something wrong, so no signer is blamed.
                     (reason.unwrap_or_default(), None)
                 }
                 SessionError::Wrong { reason, culprit } => (reason, culprit),

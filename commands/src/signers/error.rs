@@ -6,7 +6,7 @@ use strongroom_domain::SignerId;
 /// caller must repeat the request, or continue without this signer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SignerCallError {
-    /// Nobody configured an address for the signer, so it was not asked.
+    /// No address is configured for the signer, so it was not called.
     #[error("signer {signer} has no address in the server's configuration")]
     Unknown { signer: SignerId },
     /// The signer could not be reached, or has not read the log far enough yet. It was not asked.

@@ -155,8 +155,9 @@ impl Signers {
         Next::Wait(StateReason::new(reason).alert(Role::Administrator, action))
     }
 
-    /// Raises an alert if somebody may have opened the bag with an offline signer's seed words, because its
-    /// seal had another number at the last offline session than at the one before. Also if the next offline session is due.
+    /// Raises an alert if the bag with an air-gapped signer's mnemonic may have been opened,
+    /// because its seal had another number at the last offline session than at the one before. Also
+    /// if the next offline session is due.
     fn check_offline_sessions(&self, signer: SignerId) -> Next {
         let last = self.0.bus.read(|state| {
             let signer = state.signers.get(&signer).filter(|signer| signer.quarantine.is_none())?;
@@ -169,14 +170,14 @@ impl Signers {
                 "the seal on the signer's seed words has the number {now}, but it had {before} at \
                  the offline session before"
             );
-            let action = "find out who opened it, and quarantine the signer if nobody should have \
+            let action = "find out who opened it, and quarantine the signer if that was unauthorized \
                           (docs/operate/cold.md)";
             return Next::Wait(StateReason::new(reason).alert(Role::Officer, action));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;
         }
-        let reason = format!("nobody has visited the signer and tested its keys since {at}");
+        let reason = format!("no offline session has tested the signer's keys since {at}");
         let action = "visit this offline signer, also if nothing else waits, or retire it \
                       (docs/operate/offline-session.md)";
         let wait = StateReason::new(reason).alert(Role::KeyCustodian, action);

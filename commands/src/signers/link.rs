@@ -178,7 +178,7 @@ impl Shared {
     fn deliver(&self, frames: Vec<Frame>) {
         let mut waiting = self.lock();
         for Frame { id, body } in frames {
-            // Ignores responses that nobody waits for any more.
+            // Ignores responses that no caller waits for any more.
             if let Some(request) = waiting.remove(&id) {
                 let _ = request.response_tx.send(body);
             }

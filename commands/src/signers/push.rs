@@ -230,7 +230,7 @@ impl Conversation<'_> {
     async fn check_status(&self, head: Head) -> Result<Option<BuildReport>, SessionEnd> {
         let SignerStatus { head: new_head, report, .. } =
             status(self.peer, self.bus, self.link).await?;
-        // Nobody else should send entries to the signer, so its head must still be the same.
+        // No other sender should push entries to the signer, so its head must still be the same.
         if new_head != head {
             check_is_in_our_log(self.bus, new_head).await?;
             return Err(SessionEnd::Lost(format!(

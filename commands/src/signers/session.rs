@@ -56,7 +56,8 @@ pub(crate) fn describe_failure(signer: SignerId, response: SessionFailure) -> St
 }
 
 /// A FROST signer verifies its own partial signatures only when a transfer's session is repeated. So
-/// the first invalid one may come from an honest signer with a faulty host, and nobody is accused of it.
+/// the first invalid one may come from an honest signer with a faulty host, and no signer is
+/// accused of it.
 fn excuses_first_fault(work: SessionPurpose, protocol: Protocol) -> bool {
     matches!(work, SessionPurpose::Attempt { .. }) && protocol != Protocol::Dkls23Secp256k1
 }

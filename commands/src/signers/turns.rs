@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(turns.choose(&participants, 2).unwrap(), participants[1..]);
         turns.failed(&participants[1..], &[participants[1]].into());
         assert_eq!(turns.choose(&participants, 2).unwrap(), [participants[0], participants[2]]);
-        // Nobody else is left.
+        // No other participant is left.
         assert_eq!(turns.choose(&participants[..2], 2).unwrap(), participants[..2]);
         assert_eq!(turns.choose(&participants[..1], 2), None);
         turns.signed(&[participants[1], participants[2]]);

@@ -19,7 +19,8 @@ use strongroom_domain::{
 };
 use strongroom_rpc::TransactionStatus;
 
-/// Returns whether a call needs an allowance that nobody has requested yet. No node can try such a call.
+/// Returns whether a call needs an allowance that hasn't been requested yet. No node can try such a
+/// call.
 pub(super) fn lacks_grant(state: &State, intent: &Intent) -> bool {
     let needs_allowance = state
         .governance

@@ -428,7 +428,7 @@ impl Transfers {
             reason = format!("{reason}; cosigners who can still sign: {}", others.join(", "));
         }
         let missing = attempt.missing_cosigners();
-        // Nobody asks a signer whose build isn't admitted, unless the attempt names it already.
+        // A signer whose build isn't admitted is skipped, unless the attempt names it already.
         let admitted = self.signers.admitted(&signers);
         let mut awaited = signers.clone();
         awaited.retain(|id| admitted.contains(id) || attempts.current.signers.contains(id));

@@ -18,7 +18,7 @@ use strongroom_domain::{
 use strongroom_rpc::NodeError;
 use tokio::time::timeout;
 
-/// Somebody who asks for a payment waits for the node's response, at most this long.
+/// A caller who requests a withdrawal waits for the node's response, at most this long.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The default max fee is so many times the estimate, because fees can rise until the payment is in a block.
@@ -31,7 +31,7 @@ const AMPLE_DIVISOR: u128 = 4;
 pub enum FeeEstimate {
     /// The most that the transaction would cost if it were planned now.
     Planned(Amount),
-    /// The reason why nobody can tell.
+    /// The reason why the outcome can't be predicted.
     Unknown(String),
 }
 
@@ -191,7 +191,7 @@ async fn estimate_fee(
             None => "the wallet's funds aren't free at the moment".to_owned(),
         },
         Err(error) => {
-            tracing::warn!(%error, "nobody knows whether a payment would succeed");
+            tracing::warn!(%error, "can't determine whether a payment would succeed");
             "the network's node can't be asked, or the wallet's key can't be used".to_owned()
         }
     };

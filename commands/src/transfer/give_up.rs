@@ -88,7 +88,8 @@ impl Transfers {
         if !request.is_batch() || !is_unsigned || is_ending {
             return Ok(None);
         }
-        // Whoever abstains can't sign the batch later, so nobody is asked unless all can respond.
+        // A signer that abstains can't sign the batch later, so none is called unless all can
+        // respond.
         if !attempts.named.is_subset(&self.signers.able_signers(attempts.current.key)) {
             return Ok(None);
         }

@@ -84,7 +84,8 @@ impl Default for TransferSettings {
     }
 }
 
-/// How long to wait for something that may end at any moment and wakes nobody, such as change that comes back.
+/// How long to wait for something that may end at any moment without a wakeup, such as change that
+/// comes back.
 const SHORT_WAIT: Duration = Duration::from_secs(5);
 
 /// The job. Its items are the transfers that are approved and not closed.

@@ -46,7 +46,7 @@ fn would_be_repeated(
     is_open && !is_rejected && fee.is_none_or(|fee| fee <= max_fee)
 }
 
-/// Builds the transaction of the first attempt, and has the node run it before anybody signs it.
+/// Builds the transaction of the first attempt, and has the node run it before it is signed.
 pub(super) async fn build_first_attempt(
     nodes: &ChainNodes,
     payer: &Payer,

@@ -1,7 +1,8 @@
 //! Replaces a transaction that its chain does not take. A signed transaction can't be withdrawn, so every recovery action is
 //! another attempt of the same transfer, and at most one payment takes effect. An attempt's `returns` tells the recovery action:
 //! `None` is the same payment again, usually with a higher fee. A cancellation makes the payment impossible, and a
-//! child pays for its parent. These two pay nobody: everything except the fee returns to the wallet.
+//! child pays for its parent. These two pay no third party: everything except the fee returns to
+//! the wallet.
 
 use super::{
     Transfers,
@@ -32,8 +33,8 @@ pub(super) fn must_be_canceled(transfer: &Transfer) -> bool {
     !is_canceled && attempts.is_cancellation_approved()
 }
 
-/// Whether later transactions of the wallet would wait for ever if the transfer failed, because nobody would use its
-/// account nonce.
+/// Whether later transactions of the wallet would wait for ever if the transfer failed, because no
+/// transaction would use its account nonce.
 pub(super) fn leaves_gap(state: &State, id: TransferId, attempts: &Attempts) -> bool {
     let active_wallet = active_wallet(state, attempts.request.intent.wallet);
     active_wallet.is_ok_and(|active_wallet| active_wallet.funds.leaves_gap(id))
@@ -106,8 +107,9 @@ impl Transfers {
         }))
     }
 
-    /// Authorizes another attempt. After an order for a channel that came to nothing, the transfer ends, and somebody
-    /// can ask again. Otherwise the money would stay reserved while a peer is offline.
+    /// Authorizes another attempt. After an order for a channel that came to nothing, the transfer
+    /// ends, and the initiator can request it again. Otherwise the money would stay reserved while
+    /// a peer is offline.
     pub(super) async fn replace_expired(
         &self,
         id: TransferId,
@@ -121,8 +123,8 @@ impl Transfers {
         self.replace(id, attempts, returns).await
     }
 
-    /// Authorizes an attempt that pays more, or one that pays nobody. After a crash here either nothing has happened,
-    /// or the attempt is in the log.
+    /// Authorizes an attempt that pays more, or one that pays no third party. After a crash here
+    /// either nothing has happened, or the attempt is in the log.
     pub(super) async fn replace(
         &self,
         id: TransferId,

@@ -67,8 +67,8 @@ fn failure(signer: SignerId, result: SessionFailure) -> SignerFailure {
 enum SignError {
     /// These signers did not do their part, or one of them did it wrong. `signing_failed` decides what follows.
     Signers(Failures),
-    /// The signatures are wrong, and asking again wouldn't help. So nobody uses the key until a quorum decides.
-    /// `culprit` is the signer that is proven at fault, if there is one.
+    /// The signatures are wrong, and asking again wouldn't help. So the key is quarantined until a
+    /// quorum decides. `culprit` is the signer that is proven at fault, if there is one.
     Wrong { reason: String, culprit: Option<SignerId> },
     /// The log doesn't allow the server to ask for signatures, which is a bug or a wrong configuration.
     Failed(String),

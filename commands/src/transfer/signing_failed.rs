@@ -29,7 +29,7 @@ pub enum SignerFailure {
     Suspected(String),
     /// A rule forbids it to sign this transaction. The log keeps the refusal.
     Refused(Refusal),
-    /// `culprit` is proven to have cheated, so nobody uses the key until a quorum decides.
+    /// `culprit` is proven to have cheated, so the key is quarantined until a quorum decides.
     Cheated { reason: String, culprit: Option<SignerId> },
 }
 
@@ -179,7 +179,8 @@ impl Transfers {
         if let Some(next) = self.dissolve_batch(id, attempts, signing).await? {
             return Ok(next);
         }
-        // Other signers wouldn't help, because nobody is suspected. The same ones are asked again soon, or at an offline session.
+        // Other signers wouldn't help, because none is suspected. The same ones are asked again
+        // soon, or at an offline session.
         if were_asked && suspects.is_empty() {
             return self.signers.missing(reason, &attempts.current.signers);
         }
@@ -314,7 +315,7 @@ impl Transfers {
         Ok(!self.bus.execute(request).await?.events.is_empty())
     }
 
-    /// After a cryptographic failure nobody uses the key until a quorum decides.
+    /// After a cryptographic failure the key stays quarantined until a quorum decides.
     pub(super) async fn quarantine_key(
         &self,
         id: TransferId,
@@ -360,7 +361,7 @@ impl Transfers {
     }
 
     /// Whether the time within which the transfer was approved is over, by the server's clock. Never, for an internal
-    /// transfer that nobody approves. For a batch, that of every member must be over.
+    /// transfer that needs no approval. For a batch, that of every member must be over.
     pub(super) fn has_expired(&self, attempts: &Attempts) -> bool {
         if attempts.request.is_automatic() {
             return false;

@@ -75,7 +75,7 @@ impl Transfers {
         rejection: &BroadcastRejection,
     ) -> Result<Next, StepError> {
         // A node that has lost blocks rejects what spends their outputs, and the job `blocks` may not have noticed
-        // that yet. Nobody must be advised to abandon such a payment.
+        // that yet. Operators must not be advised to cancel such a payment.
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let seen_height = self.tip(network)?.height;

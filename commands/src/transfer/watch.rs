@@ -32,7 +32,7 @@ pub(super) const MAX_LOOKUPS: usize = 16;
 /// Bitcoin's blocks.
 const SEARCH_DEPTH: u64 = 2_016;
 /// How long a rejection counts after the node last repeated it. The node stops once the attempt has expired. By then
-/// somebody may have removed the cause, so another attempt is signed.
+/// the cause may have been fixed, so another attempt is signed.
 const REJECTION_LIFETIME: Duration = Duration::from_hours(1);
 
 /// A transfer's state in memory about its transactions on the chain.
@@ -375,7 +375,7 @@ impl ChainLook<'_> {
         let id = self.id;
         let transaction = &outcome.transaction.signed.id;
         let command = if outcome.attempt.returns == Some(ReturnPurpose::Cancellation) {
-            // It pays nobody, so it doesn't matter whether it succeeded.
+            // It pays no third party, so it doesn't matter whether it succeeded.
             let canceled_on_chain = CanceledOnChain {
                 attempt: outcome.number(),
                 transaction: transaction.clone(),
@@ -529,7 +529,7 @@ mod tests {
         }
     }
 
-    /// Somebody may have paid the wallet what it lacked.
+    /// The wallet may since have received the funds that it lacked.
     #[tokio::test(start_paused = true)]
     async fn a_rejection_is_forgotten_an_hour_after_it_expired() {
         use RejectionReason::{Expired, InsufficientFunds};

@@ -26,7 +26,7 @@ pub struct PublicKey {
 
 impl ApprovalKey {
     /// Creates the directory with mode 0700. Fails if it has a key, which is never replaced. After a crash here, delete
-    /// the directory and start again: nobody knows the key yet.
+    /// the directory and start again: the key hasn't been shared yet.
     pub fn create(directory: &Path, passphrase: &Secret) -> Result<PublicKey> {
         let sealer = Sealer::create(directory, passphrase)?;
         let key = SigningKey::generate(&mut OsRng);

@@ -1,8 +1,9 @@
-//! The random secrets of sessions, tokens and invitations, with 256 bits. The server stores only their hashes, so nobody
-//! can sign in with what the server has stored.
+//! The random secrets of sessions, tokens and invitations, with 256 bits. The server stores only
+//! their hashes, so an attacker can't sign in with what the server has stored.
 //!
 //! The governance configuration has one hash for a user's invitation, but custody server and compliance server accept different secrets.
-//! So whoever has stolen one of them can't sign in at the other with what users showed it.
+//! So an attacker who has compromised one server can't sign in at the other with what users showed
+//! it.
 
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::{Digest as _, Sha256};
@@ -10,8 +11,8 @@ use strongroom_domain::Digest;
 use strongroom_secrets::SecretText;
 use zeroize::Zeroizing;
 
-/// 64 hexadecimal digits in lower case. It is both an id and a secret: whoever sends it has the session or invitation
-/// that is stored with its hash.
+/// 64 hexadecimal digits in lower case. It is both an id and a secret: its bearer has the session
+/// or invitation that is stored with its hash.
 pub struct SecretId(SecretText);
 
 impl SecretId {

@@ -4,7 +4,7 @@ use crate::{File, InvalidFile, Source, is_person, published, table};
 
 pub(crate) const SOURCE: Source = Source {
     list: "eu",
-    // The token is the same for everybody.
+    // The token is the same for all clients.
     url: Some(
         "https://webgate.ec.europa.eu/fsd/fsf/public/files/csvFullSanctionsList_1_1/content\
          ?token=dG9rZW4tMjAxNw",

@@ -1,6 +1,6 @@
-//! Reads sanctions lists as their publishers offer them, and compares names with them. A detail that nobody can
-//! read costs one entry its year of birth, never the list. A file that was cut, or that has another format, is
-//! refused.
+//! Reads sanctions lists as their publishers offer them, and compares names with them. A detail
+//! that can't be read costs one entry its year of birth, never the list. A file that was cut, or
+//! that has another format, is refused.
 //!
 //! # Example
 //!
@@ -26,7 +26,7 @@
 //! - [`SOURCES`]: all lists. Each is one file here, and one line there.
 //! - [`Source::read`]: reads a list's file.
 //! - [`File`] and [`Entry`]: what it says.
-//! - [`Names::like`]: finds the entries that somebody may be.
+//! - [`Names::like`]: finds the entries that may match a name.
 
 mod eu;
 mod names;
@@ -60,12 +60,12 @@ pub static SOURCES: [Source; 5] = [ofac::SOURCE, un::SOURCE, eu::SOURCE, uk::SOU
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct File {
     pub sha256: Digest,
-    /// `None` if the institution wrote it, or if nobody can read its date.
+    /// `None` if the institution wrote it, or if its date can't be parsed.
     pub published: Option<Timestamp>,
     pub entries: Vec<Entry>,
 }
 
-/// Somebody or something that a list names.
+/// A person or entity that a list names.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Entry {
     /// The list's own id for it.
@@ -76,7 +76,7 @@ pub struct Entry {
     pub is_person: Option<bool>,
     /// The possible years of birth. Empty if they are unknown.
     pub born: BTreeSet<u16>,
-    /// Whether a detail can't be read. The years of birth then exclude nobody.
+    /// Whether a detail can't be read. The years of birth then rule out no match.
     pub is_partial: bool,
     /// The addresses as the list spells them. Its labels are ignored, because many are wrong.
     pub addresses: Vec<String>,
@@ -110,7 +110,7 @@ impl Source {
         let total = file.entries.len();
         let nameless = file.entries.iter().filter(|entry| entry.names.is_empty()).count();
         if nameless == total {
-            return wrong("it names nobody");
+            return wrong("it contains no names");
         }
         if are_too_many(nameless, total) {
             return wrong(format!("{nameless} of its {total} entries have no name"));
@@ -129,7 +129,7 @@ impl File {
         Self { sha256: Digest::ZERO, published, entries }
     }
 
-    /// The ids of entries with details that nobody can read.
+    /// The ids of entries with details that can't be parsed.
     pub fn partial(&self) -> Vec<&str> {
         let partial = self.entries.iter().filter(|entry| entry.is_partial);
         partial.map(|entry| entry.id.as_str()).collect()
@@ -187,8 +187,9 @@ fn day(year: &str, month: &str, day: &str) -> Option<Timestamp> {
     format!("{year:0>4}-{number:0>2}-{day:0>2}T00:00:00.000000Z").parse().ok()
 }
 
-/// Reads when a file was published, as year, month and day or the other way round. `None` if nobody can say which day
-/// it is. A file without any date is refused. In an American date the month comes before the day.
+/// Reads when a file was published, as year, month and day or the other way round. `None` if the
+/// day can't be determined. A file without any date is refused. In an American date the month comes
+/// before the day.
 fn published(text: &str, is_american: bool) -> Result<Option<Timestamp>, InvalidFile> {
     let parts = text.split(|letter: char| !letter.is_alphanumeric());
     Ok(match parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().as_slice() {

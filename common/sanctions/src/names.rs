@@ -1,7 +1,8 @@
 //! Compares people's names with those on a list, which are often spelt otherwise.
 //!
-//! Two names are alike if each word of the shorter one is like a word of its own in the longer one, in any order. This
-//! convicts nobody: people then look at both. Years of birth and the kind of an entry exclude many before.
+//! Two names are alike if each word of the shorter one is like a word of its own in the longer one,
+//! in any order. A match is not a verdict: a human then reviews both names. Years of birth and the
+//! kind of an entry exclude many before.
 //!
 //! Word boundaries vary between transliterations (`Abd al-Rahman`, `Abdul Rahman`, `Abdulrahman`), so a [`WordRun`] of
 //! adjacent words can also match a run that is split differently.
@@ -274,7 +275,8 @@ pub struct Listed {
 }
 
 impl Listed {
-    /// Whether the entry can be about somebody with this name and year of birth, however the names are spelt.
+    /// Whether the entry can be about a party with this name and year of birth, however the names
+    /// are spelt.
     fn can_be(&self, name: &Name, born: Option<u16>, is_company: bool) -> bool {
         let words = &name.latin.list;
         // One listed word says little about a longer name, unless it is that whole name without spaces.
@@ -283,7 +285,7 @@ impl Listed {
             |year: u16| self.born.iter().any(|possible| possible.abs_diff(year) <= MAX_YEARS_APART);
         match self.is_person {
             is_person if is_company => is_person != Some(true),
-            // Whoever has no year of birth may be a company that nobody has marked as one.
+            // A party without a year of birth may be a company that isn't marked as one.
             Some(false) => born.is_none() && !is_one_word,
             // An alias such as `Nico` is like a name of thousands, so it only confirms the same year of birth.
             _ if self.is_alias && is_one_word => born.is_some_and(|year| self.born.contains(&year)),

@@ -156,7 +156,7 @@ fn one_unexpected_word_never_costs_a_whole_list() {
     let bytes: Vec<u8> = text.chars().map(|letter| u8::try_from(letter).unwrap()).collect();
     let file = Source::for_list("uk").unwrap().read(&bytes).unwrap();
     assert_eq!(file.partial(), ["RUS0042"]);
-    // Whoever has an unreadable year of birth is compared by name alone.
+    // An entry with an unreadable year of birth is compared by name alone.
     let unread = Names::from_file(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
     let name = Name::new("Ivan Petroff");
     assert!(!unread.like(&name, Some(1999), false, 92).is_empty());
@@ -310,7 +310,7 @@ fn people_are_compared_with_people_and_whole_names() {
         ("Testino Vargola", None, true, None),
         ("Ada Musterson", Some(1971), false, Some("unknown")),
         ("Musterson Trading Ltd", None, true, Some("unknown")),
-        // Without a year of birth, it may be a company that nobody has marked as one.
+        // Without a year of birth, it may be a company that isn't marked as one.
         ("Anna Mariella Shipping Ltd", None, false, Some("ship")),
         ("Mariella Shipping Ltd", None, true, Some("ship")),
     ] {

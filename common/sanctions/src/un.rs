@@ -41,7 +41,7 @@ fn entry(element: &xml::Element) -> Entry {
     let is_person = is_person(element.name());
     let id = element.text("REFERENCE_NUMBER").to_owned();
     // An element with an unknown name may be a new kind of entry. It counts as partly unreadable, so that no year of
-    // birth excludes anybody.
+    // birth rules out a match.
     let mut entry = Entry { id, is_person, is_partial: is_person.is_none(), ..Entry::default() };
     entry.add_name(&parts.collect::<Vec<_>>().join(" "));
     entry.add_name(element.text("NAME_ORIGINAL_SCRIPT"));

@@ -1,4 +1,4 @@
-//! URLs to which a program may send what nobody else must read or change.
+//! URLs to which a service may send data that no third party may read or alter.
 
 use std::str::FromStr;
 

@@ -1,5 +1,5 @@
 //! A key in memory, which encrypts many small things. Each ciphertext is bound to its purpose, such as the record that
-//! it belongs to, so nobody can put one in another's place.
+//! it belongs to, so an attacker can't swap one for another.
 
 use chacha20poly1305::{
     KeyInit, XChaCha20Poly1305, XNonce,

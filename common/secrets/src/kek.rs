@@ -1,8 +1,8 @@
 //! Key-encryption keys, which encrypt the data keys of files. If one is unavailable, no other key
 //! takes its place.
 //!
-//! A [`KeySource`] is the key of a data directory. [`DisposableKeys`] are for data that must be forgotten one day:
-//! nobody can read any copy of it once its key is destroyed.
+//! A [`KeySource`] is the key of a data directory. [`DisposableKeys`] are for data that must be
+//! erased one day: no copy of it can be read once its key is destroyed.
 
 use std::{
     path::Path,
@@ -74,7 +74,7 @@ pub trait KeyEncryption: Send + Sync {
 }
 
 /// Key-encryption keys of one program, which it creates and destroys itself. Once a key is destroyed,
-/// nobody can decrypt what it encrypted, not even in a backup.
+/// nothing that it encrypted can be decrypted, not even in a backup.
 pub trait DisposableKeys: Send + Sync {
     /// The key with this name. It may not exist.
     fn key(&self, name: &str) -> Arc<dyn KeyEncryption>;
@@ -172,8 +172,8 @@ struct DerivedKey {
     key: Arc<PassphraseKey>,
 }
 
-/// A passphrase that stands in for the [`DisposableKeys`] of a token or Vault. Users know it, so nobody can
-/// destroy it.
+/// A passphrase that stands in for the [`DisposableKeys`] of a token or Vault. Users know it, so it
+/// can't be destroyed.
 #[derive(Clone)]
 pub struct WrappingPassphrase {
     passphrase: Arc<Secret>,
@@ -233,7 +233,8 @@ impl KeyEncryption for WrappingPassphrase {
         let last_key = self.last_key().clone().filter(|derived| derived.salt == *salt);
         let derived = last_key.map_or_else(|| self.derive(*salt), Ok)?;
         let opened = derived.key.unwrap_key(purpose, wrapped)?;
-        // Only now is it certain that nobody else chose the salt, with which new keys will be encrypted.
+        // Only now is it certain that no attacker chose the salt, with which new keys will be
+        // encrypted.
         *self.last_key() = Some(derived);
         Ok(opened)
     }

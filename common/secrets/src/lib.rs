@@ -1,5 +1,5 @@
 //! Secrets in memory and at rest: types that can't be printed, files that only their owner can
-//! read, encrypted files, snapshots that nobody else can write, and key derivation from seeds. Errors
+//! read, encrypted files, authenticated snapshots, and key derivation from seeds. Errors
 //! and logs never contain secret bytes.
 //!
 //! # Example
@@ -17,7 +17,7 @@
 //! // After a restart:
 //! let sealer = Sealer::open(&directory, &passphrase)?;
 //! assert_eq!(sealer.open_file(&file, "key:1")?.expose(), b"a private key");
-//! // Nobody can pass this file off as that of another key.
+//! // An attacker can't pass this file off as that of another key.
 //! assert!(sealer.open_file(&file, "key:2").is_err());
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

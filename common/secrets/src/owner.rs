@@ -8,7 +8,7 @@ use rustix::{
 };
 
 /// Becomes the user and the group that own `path`, for good. Does nothing unless the process is root, and `path`
-/// exists and belongs to somebody else.
+/// exists and belongs to another user.
 ///
 /// Call it before there is a second thread. Linux changes the user of one thread only, so it fails otherwise.
 pub fn act_as_owner_of(path: &Path) -> io::Result<()> {

@@ -18,7 +18,7 @@ use crate::{Secret, SecretText};
 /// No passphrase, PIN, token or PEM key is longer, so a larger file is a wrong path.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
 
-/// The bits of a file's mode that give access to its group and to everybody.
+/// The bits of a file's mode that give access to its group and to all other users.
 const ACCESS_OF_OTHERS: u32 = 0o077;
 
 /// The tags of an access control list's entries that name a user or a group (`linux/posix_acl.h`).
@@ -97,8 +97,8 @@ pub fn read_secret(path: &Path) -> Result<Secret, SecretFileError> {
     non_empty_secret(path, line)
 }
 
-/// Reads a passphrase that somebody has just chosen. They may type it again on another system, where a
-/// character such as `ü` can have other bytes.
+/// Reads a passphrase that a user has just chosen. They may type it again on another system, where
+/// a character such as `ü` can have other bytes.
 pub fn read_new_passphrase(path: &Path) -> Result<Secret, SecretFileError> {
     let passphrase = read_secret(path)?;
     if passphrase.expose().is_ascii() {
@@ -120,7 +120,7 @@ fn non_empty_secret(path: &Path, bytes: &[u8]) -> Result<Secret, SecretFileError
 }
 
 /// Reads a file to which only its owner has access. Checks the opened file instead of its path, so that
-/// nobody can replace the file between the check and the reading.
+/// an attacker can't replace the file between the check and the reading.
 fn read_private_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretFileError> {
     let io_error = |source| SecretFileError::Io { path: path.to_owned(), source };
     let file = File::open(path).map_err(io_error)?;

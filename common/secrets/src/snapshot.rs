@@ -2,7 +2,7 @@
 //! only a program with the directory's key can write one.
 //!
 //! A file has the content in clear ‖ the content's SHA-256, encrypted like a secret file ‖ the length of that (u16,
-//! big-endian). Nobody without the key can encrypt the hash of another content.
+//! big-endian). Without the key, an attacker can't encrypt the hash of another content.
 
 use std::{
     fs::File,

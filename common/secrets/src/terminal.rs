@@ -10,10 +10,11 @@ use std::{
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use signal_hook::{consts::SIGHUP, flag};
 
-/// Lets a server continue when somebody closes the terminal in which it was started. It should write its
-/// log to [`LogOutput`].
+/// Lets a server continue when the operator closes the terminal in which it was started. It should
+/// write its log to [`LogOutput`].
 pub fn outlive_terminal() -> io::Result<()> {
-    // Any handler replaces the signal's default action, which ends the program. Nobody reads the flag.
+    // Any handler replaces the signal's default action, which ends the process. The flag is never
+    // read.
     flag::register(SIGHUP, Arc::default()).map(drop)
 }
 

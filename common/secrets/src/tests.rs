@@ -52,7 +52,7 @@ fn a_passphrase_opens_keys_with_any_salt_but_uses_only_its_own() {
     forged[0] ^= 1;
     assert!(passphrases[0].unwrap_key(purpose, &forged).is_err());
     let next = passphrases[0].wrap(purpose, &key).unwrap();
-    assert_ne!(next[..16], forged[..16], "somebody else chose this salt");
+    assert_ne!(next[..16], forged[..16], "an attacker chose this salt");
 }
 
 #[test]

@@ -62,7 +62,8 @@ impl<T> LoadedValue<T> {
         Change::delete(&self.stored)
     }
 
-    /// Changes nothing, but the changes beside it are made only if nobody has changed this value.
+    /// Changes nothing, but the changes beside it are made only if no other writer has changed this
+    /// value.
     pub fn keep(&self) -> Change {
         Change::keep(&self.stored)
     }
@@ -170,7 +171,8 @@ impl ServerState {
         Ok(self.get(key).await?.map(|loaded| loaded.value).unwrap_or_default())
     }
 
-    /// Changes a value or its default, unless `change` fails. It runs again if somebody else was faster.
+    /// Changes a value or its default, unless `change` fails. It runs again if another writer was
+    /// faster.
     pub async fn change<
         V: Serialize + DeserializeOwned + Default + Clone,
         T,
@@ -203,7 +205,8 @@ impl ServerState {
         Ok(Change::create(key.to_owned(), self.encrypt(key, value)?))
     }
 
-    /// Stores a value in place of `loaded`, unless somebody has changed or created it since it was read.
+    /// Stores a value in place of `loaded`, unless another writer has changed or created it since
+    /// it was read.
     pub fn store<T: Serialize>(
         &self,
         key: &str,
@@ -214,8 +217,8 @@ impl ServerState {
         Ok(Change::replace(&loaded.stored, self.encrypt(key, value)?))
     }
 
-    /// Makes all changes durably, or none. `false`: somebody has changed one of the values since it was read, so read
-    /// again and decide anew.
+    /// Makes all changes durably, or none. `false`: another writer has changed one of the values
+    /// since it was read, so read again and decide anew.
     pub async fn write(&self, changes: Vec<Change>) -> Result<bool, StateError> {
         Ok(self.values.write(changes).await?)
     }

@@ -218,9 +218,9 @@ pub fn show(
 pub fn until_enter() -> impl FnMut() -> bool {
     let (pressed, enter) = mpsc::channel();
     thread::spawn(move || {
-        // At the end of the input nobody can press it any more.
+        // At the end of the input the operator can't press it any more.
         let _ = io::stdin().lock().read_line(&mut String::new());
-        // Fails only if nobody waits any more.
+        // Fails only if the receiver is gone.
         let _ = pressed.send(());
     });
     move || enter.recv_timeout(CODE_DURATION).is_ok()

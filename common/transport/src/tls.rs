@@ -78,8 +78,8 @@ pub fn anonymous(pinned: CertificateDer<'static>) -> Result<ClientConfig, Error>
     Ok(without_resumption(builder.with_no_client_auth()))
 }
 
-/// Says in an operator's words why a handshake between server and signer failed. Whoever is on the network between
-/// them can cause these errors, too.
+/// Says in an operator's words why a handshake between server and signer failed. An attacker on the
+/// network between them can cause these errors, too.
 pub fn explain_handshake(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(
@@ -100,7 +100,7 @@ fn classical() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// Offers nothing else, so that nobody can negotiate the hybrid away.
+/// Offers nothing else, so that an attacker can't downgrade the hybrid key exchange.
 fn hybrid_only() -> CryptoProvider {
     CryptoProvider { kx_groups: vec![&X25519MlKem768], ..classical() }
 }

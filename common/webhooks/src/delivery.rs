@@ -190,7 +190,7 @@ async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAt
         [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE].contains(&status);
     let after = response.headers().get(RETRY_AFTER).filter(|_| asks_to_wait);
     let after = after.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    // A proxy says so if nobody is behind it, so these aren't responses of the receiver.
+    // A proxy returns these if its upstream is down, so they aren't responses of the receiver.
     let proxy_errors =
         [StatusCode::BAD_GATEWAY, StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT];
     let responds = after.is_some() || !proxy_errors.contains(&status);

@@ -1,5 +1,6 @@
 //! A webhook as it is configured, and the addresses that it may use. Private ones must be allowed explicitly. Otherwise
-//! whoever controls the name in a URL could have the server send requests to hosts in its own network.
+//! an attacker who controls the name in a URL could have the server send requests to hosts in its
+//! own network.
 
 use std::{
     io,

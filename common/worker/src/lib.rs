@@ -263,8 +263,8 @@ impl Worker {
         let log: Arc<dyn Log> = Arc::new(log.clone());
         let wakeups = broadcast::Sender::new(MAX_PENDING_WAKEUPS);
         let sender = wakeups.clone();
-        // Begins before any job looks for its items, so no entry is missed. Without a job nobody
-        // listens.
+        // Begins before any job looks for its items, so no entry is missed. Without a job there is
+        // no receiver.
         let following =
             log.follow(Box::new(move |stream| drop(sender.send(Wakeup::Entry(stream)))));
         let shared = Arc::new(Shared {
@@ -325,7 +325,7 @@ impl Worker {
 impl WorkerHandle {
     /// Notifies all jobs of something that is not in the log.
     pub fn notify(&self, wakeup: Wakeup) {
-        // Without a job nobody listens.
+        // Without a job there is no receiver.
         let _ = self.0.wakeups.send(wakeup);
     }
 

@@ -59,7 +59,7 @@ export async function word(challenge, allKeys) {
     },
   });
   const used = keys.find((key) => key.credential === hex(got.rawId));
-  if (!used) throw new Error("The device responded with a passkey that nobody asked for.");
+  if (!used) throw new Error("The device responded with a passkey that was not requested.");
   const { authenticatorData, clientDataJSON, signature } = got.response;
   const assertion = {
     authenticator_data: hex(authenticatorData),

@@ -91,7 +91,7 @@ function invited() {
     history.replaceState(null, "", location.pathname);
     $("#name").focus();
   }
-  // Somebody opens another invitation in the same tab.
+  // The user opens another invitation in the same tab.
   addEventListener("hashchange", () => secret() && location.reload());
 }
 
@@ -248,7 +248,7 @@ function credentials() {
 /// The id of the name in a field with a `datalist`. Any other text stays as it is, because it may be an id.
 function chosen(field) {
   const text = field.value.trim();
-  // A label can be another's id, or another's line in the list. It must not divert a freeze, or keep anybody from one.
+  // A label can be another's id, or another's line in the list. It must not divert a freeze, or prevent one.
   if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text)) return text;
   const listed = [...field.list.options];
   const exact = listed.filter(({ value }) => value === text);
@@ -298,7 +298,7 @@ function fill(path, values) {
 
 /// Sends forms to the API, or proposes them to a quorum. `docs/develop/add-a-page.md` describes their attributes.
 function sending() {
-  // A form keeps its idempotency key until somebody changes it, so pressing again after an error does nothing twice.
+  // A form keeps its idempotency key until the user changes it, so pressing again after an error does nothing twice.
   const keys = new WeakMap();
   document.addEventListener("input", ({ target }) => keys.delete(target.form));
   document.addEventListener("submit", (event) => {
@@ -457,7 +457,7 @@ function verifying() {
   });
 }
 
-// A click anywhere in a line of a list opens what the line is about, unless somebody selects text.
+// A click anywhere in a line of a list opens what the line is about, unless the user selects text.
 document.addEventListener("click", (event) => {
   const link = event.target.closest(".list tbody tr")?.querySelector("th a");
   if (!link || event.target.closest("a, button, input, select, label, summary") || String(getSelection())) return;
@@ -472,12 +472,12 @@ document.addEventListener("click", async ({ target }) => {
     target.textContent = "Copied";
     setTimeout(() => (target.textContent = "Copy"), 1500);
   } catch {
-    // Otherwise somebody would paste what the clipboard had before, perhaps another address.
+    // Otherwise the user would paste what the clipboard had before, perhaps another address.
     target.textContent = "Not copied";
   }
 });
 
-// Pages have times in UTC. Whoever points at one also reads it in their own time.
+// Pages have times in UTC. Hovering over one also shows it in local time.
 for (const time of $$("time[title]")) {
   time.title += `\n${new Date(time.dateTime).toLocaleString([], { dateStyle: "medium", timeStyle: "long" })}`;
 }
@@ -489,7 +489,7 @@ document.addEventListener("keydown", (event) => {
   $("[type=search]").focus();
 });
 
-// While somebody fills in a form, the server responds in the element that the form names. Without this, a button does it.
+// While the user fills in a form, the server responds in the element that the form names. Without this, a button does it.
 for (const form of $$("form[data-live]")) {
   const query = () => `?${new URLSearchParams(new FormData(form))}`;
   let last = query(), timer;
@@ -506,7 +506,7 @@ for (const form of $$("form[data-live]")) {
       return;
     }
     shown.replaceWith(fresh);
-    // Fields stay in place, so that nobody loses the focus or what they are typing.
+    // Fields stay in place, so that the user doesn't lose the focus or what they are typing.
     for (const field of form.querySelectorAll("input[id]")) field.ariaInvalid = page.getElementById(field.id)?.ariaInvalid ?? null;
     for (const part of form.querySelectorAll("[data-follows]")) {
       const freshPart = page.getElementById(part.id);
@@ -523,7 +523,7 @@ for (const form of $$("form[data-live]")) {
   const changed = () => {
     if (last === query()) return;
     last = query();
-    // Nobody may send a response that is about earlier values.
+    // The user must not submit a result that was computed for earlier values.
     for (const button of document.getElementById(form.dataset.live).querySelectorAll("button")) button.disabled = true;
     clearTimeout(timer);
     timer = setTimeout(renew, 250);

@@ -11,7 +11,8 @@ use std::{fs, path::Path};
 const POPULATION: &[&str] = &["position", "subject"];
 /// The columns that its second query must return.
 const EXCEPTIONS: &[&str] = &["position", "subject", "reason"];
-/// SQL that a query can't contain. Its result would be different each time, so nobody could make the same report again.
+/// SQL that a query can't contain. Its result would be different each time, so the report wouldn't
+/// be reproducible.
 /// Without arguments, SQLite's functions for dates mean now, and `time()` also finds `datetime()`. The list catches
 /// mistakes, not every spelling.
 const UNREPEATABLE_SQL: &[&str] =
@@ -29,7 +30,7 @@ pub struct Control {
     /// What must be true.
     pub requires: String,
     pub clauses: Vec<Clause>,
-    /// Who deals with an exception, unless the query names somebody.
+    /// Who deals with an exception, unless the query names an owner.
     pub owner: String,
     /// What they do about it.
     pub remedy: String,
@@ -48,7 +49,7 @@ pub struct Control {
 pub struct Clause {
     pub standard: Standard,
     pub clause: String,
-    /// Whether somebody has read the clause's text, and found that it asks for this.
+    /// Whether a reviewer has read the clause's text, and found that it requires this.
     #[serde(default)]
     pub checked: bool,
 }

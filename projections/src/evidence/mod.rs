@@ -1,5 +1,5 @@
 //! Reports for auditors: for each control what it applied to in a period, what broke it, and which entries of the log
-//! prove that. Whoever has the log makes the same report, byte for byte.
+//! prove that. Anyone with the log can reproduce the report, byte for byte.
 
 mod control;
 mod modules;
@@ -207,7 +207,8 @@ fn run_control(
     let population = control::run_query(db, &control.population, period)?;
     let exceptions_found = control::run_query(db, &control.exceptions, period)?;
     let positions: BTreeSet<u64> = population.iter().map(|result| result.position).collect();
-    // The samples are the entries with the lowest hashes, which nobody can predict without the seed.
+    // The samples are the entries with the lowest hashes, which can't be predicted without the
+    // seed.
     let mut hashed: Vec<_> = positions
         .iter()
         .map(|position| {

@@ -38,7 +38,8 @@ pub static DAILY_BALANCES: Projection = Projection {
 
 fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
     let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
-    // NFTs count with their collection. Anybody can make more of them, and each would get rows of its own.
+    // NFTs count with their collection. Anyone can mint more of them, and each would get rows of
+    // its own.
     let asset = asset.without_item();
     let is_custody = |account: LedgerAccount| matches!(account, LedgerAccount::Custody(_));
     if !entries.iter().any(|entry| is_custody(entry.debit) || is_custody(entry.credit)) {

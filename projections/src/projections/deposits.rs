@@ -46,7 +46,7 @@ pub static DEPOSITS: Projection = Projection {
         Column::one_of(
             "origin",
             &["payment", "coinbase", "peg-out", "discrepancy"],
-            "`payment`: somebody paid to the address. `coinbase`: the reward for a block. \
+            "`payment`: an ordinary payment to the address. `coinbase`: the reward for a block. \
              `peg-out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
              credited what a comparison with the blockchain found.",
         ),

@@ -98,7 +98,7 @@ fn follow_policy(rows: &Rows<'_>, policy: &Policy, now: Timestamp) -> Result<(),
 /// Replaces what was counted of a transfer with what it has paid now. `None`: the blockchain dropped it.
 fn count_payment(rows: &Rows<'_>, id: TransferId, paid: Option<Amount>) -> Result<(), ApplyError> {
     let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
-    // A move between our wallets has no client, and pays nobody.
+    // A transfer between our wallets has no client and no external payee.
     if transfer.get("client").is_null() {
         return Ok(());
     }

@@ -19,8 +19,8 @@ pub static ERASURES: Projection = Projection {
         Column::one_of(
             "kind",
             &["erased", "deferred", "key-destroyed", "sealed"],
-            "`erased`: the data is gone. `deferred`: a law demands to keep it. `key-destroyed`: nobody \
-             can open older backups any more. `sealed`: who read personal data on a day can't be changed \
+            "`erased`: the data is gone. `deferred`: a law requires retaining it. `key-destroyed`: older \
+             backups can no longer be decrypted. `sealed`: who read personal data on a day can't be changed \
              unnoticed any more.",
         )
         .filterable(),

@@ -8,7 +8,7 @@ use strongroom_domain::{Event, lists::ListEvent};
 pub static LISTS: Projection = Projection {
     name: "lists",
     row: "list_read",
-    description: "Sanctions lists, as the compliance server read them. Nobody can pay an address that \
+    description: "Sanctions lists, as the compliance server read them. No transfer can pay an address that \
                   one of them names.",
     key: &["position"],
     owner: None,

@@ -34,8 +34,8 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
         Column::text(
             "seal_before",
             "004416",
-            "The number that the offline session before found, if it was another. Then somebody opened the \
-             bag.",
+            "The number that the offline session before found, if it was another. The bag was then \
+             opened.",
         )
         .optional(),
         Column::ids("signed", "The transactions that it signed."),

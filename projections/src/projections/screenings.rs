@@ -35,7 +35,7 @@ pub static SCREENINGS: Projection = Projection {
         Column::one_of(
             "verdict",
             &["clear", "refuse", "waiting"],
-            "`clear`: it may go on. `refuse`: it may not. `waiting`: somebody must act first.",
+            "`clear`: it may go on. `refuse`: it may not. `waiting`: further action is needed first.",
         )
         .filterable(),
         Column::one_of(

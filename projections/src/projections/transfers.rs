@@ -250,7 +250,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     };
     match event {
         E::Requested(requested) => insert_payment(rows, happened, requested),
-        // Nobody approves a single internal transfer, because a quorum has already limited all of them.
+        // An internal transfer needs no approval of its own, because a quorum has already limited
+        // all of them.
         E::InternalRequested(requested) => {
             let decision =
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });

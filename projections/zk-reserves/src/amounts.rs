@@ -3,7 +3,8 @@
 //!
 //! A *claim* is what a client is owed of one asset, and the *surplus* is what wallets hold beyond all claims. As the
 //! surplus isn't negative either, wallets hold enough. Each commitment mixes an amount with a *blinding factor*,
-//! because otherwise anybody could find the amount by trying. An *opening* is both together. Blinding factors are
+//! because otherwise anyone could find the amount by brute force. An *opening* is both together.
+//! Blinding factors are
 //! computed from the secret, and each client gets the key to their own.
 
 use crate::{
@@ -105,7 +106,8 @@ fn commit(
     let mut claims: Vec<(Halves, Opening)> = claims.collect();
     claims.sort_unstable_by_key(|(halves, _)| *halves);
     let (claims, mut openings): (Vec<Halves>, Vec<Opening>) = claims.into_iter().unzip();
-    // The totals are blinded by the sums of the factors, so that everybody can compare them with the sums of the
+    // The totals are blinded by the sums of the factors, so that any verifier can compare them with
+    // the sums of the
     // commitments.
     let blinding: Scalar = openings.iter().map(Opening::blinding).sum();
     let surplus = Opening::new(surplus, secret, root.root.as_bytes());

@@ -1,6 +1,7 @@
 //! Proves that wallets hold what clients are owed, without showing an amount.
 //!
-//! Each amount is in Pedersen commitments. These can be added like the amounts in them, so everybody can check the
+//! Each amount is in Pedersen commitments. These can be added like the amounts in them, so anyone
+//! can check the
 //! totals. Range proofs show that no amount is negative. One of these amounts is what wallets hold beyond the clients'
 //! claims, so they hold enough. docs/audit/reserves.md describes the files. Signers don't link this crate.
 //!
@@ -31,7 +32,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Commitments`]: the published file, and how everybody checks it.
+//! - [`Commitments`]: the published file, and its public verification.
 //! - [`HiddenError`]: why a file proves nothing.
 //! - [`Amounts`]: how the institution makes the commitments and range proofs.
 
@@ -59,13 +60,13 @@ const VERSION: u32 = 1;
 /// A commitment is a point of ristretto255 (RFC 9496). Like a digest it has 32 bytes, and is written in hex.
 type Halves = [Digest; 2];
 
-/// The file `commitments.json`, which everybody gets instead of totals.
+/// The file `commitments.json`, which is published instead of totals.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Commitments {
     version: u32,
     pub epoch: EpochFacts,
-    /// All assets that the institution owes to anybody, sorted by name.
+    /// All assets that the institution owes to any client, sorted by name.
     pub assets: Vec<HiddenAsset>,
 }
 

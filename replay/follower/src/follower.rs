@@ -79,7 +79,7 @@ pub struct VerifiedLog(Arc<RwLock<Verifier>>);
 
 impl VerifiedLog {
     /// Reads the state. `read` must not wait for anything, such as a database or this lock: no new entry can be added
-    /// meanwhile, and soon nobody else can read.
+    /// meanwhile, and soon all other readers block too.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.verifier(|verifier| read(verifier.state()))
     }

@@ -1,5 +1,6 @@
 //! `report`: collects evidence for auditors. It never judges whether a standard is met. With the same log
-//! and options, everybody gets the same files, so auditors can compare theirs with the institution's.
+//! and options, every run produces the same files, so auditors can compare theirs with the
+//! institution's.
 
 use crate::output::{Output, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
@@ -92,7 +93,7 @@ fn user_who_signed(
         // A signature has no date, so a key that was removed could have been stolen, and have signed since.
         None => Err(Finding::from_fault(
             Fault::BadSignature,
-            "nobody in the governance configuration has this key at the end of this log: if it was removed after it signed, \
+            "no user in the governance configuration has this key at the end of this log: if it was removed after it signed, \
              check an export from before its removal",
         )),
     }

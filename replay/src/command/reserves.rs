@@ -1,6 +1,7 @@
 //! The command `reserves`. Clients check with it that a published proof of reserves includes their
 //! balances. Auditors derive a whole proof again from the log (`--epoch`). If the institution hides its
-//! totals, it publishes a directory with commitments to them, and everybody can check that (`--hidden`).
+//! totals, it publishes a directory with commitments to them, and anyone can check that
+//! (`--hidden`).
 //! None of this proves that the institution is solvent.
 
 use crate::output::{Output, print_line, warn_if_unpinned};
@@ -31,7 +32,7 @@ pub(crate) struct Reserves {
     /// The epoch's receipt. It must prove the same root as the file.
     #[arg(long, value_name = "FILE", requires = "witnesses", conflicts_with = "epoch")]
     receipt: Option<PathBuf>,
-    /// The witness policy for the receipt (C2SP tlog-policy). Get it from somebody other than the
+    /// The witness policy for the receipt (C2SP tlog-policy). Get it from a source other than the
     /// institution.
     #[arg(long, value_name = "FILE", requires = "receipt")]
     witnesses: Option<PathBuf>,
@@ -121,7 +122,7 @@ fn print_client_proof(proof: &ClientProof) {
     }
 }
 
-/// Shows what everybody can verify if the institution hides its totals.
+/// Shows what is publicly verifiable if the institution hides its totals.
 fn print_commitments(hidden: &Commitments, position: Option<u64>, output: &Output) {
     let epoch = &hidden.epoch;
     let commitments = hidden.digest();

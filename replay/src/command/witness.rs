@@ -82,7 +82,8 @@ impl Witness {
                 }
             }
             Action::Serve { key, state, log_policy, listen } => {
-                // Whoever can write to this directory could make the witness forget what it cosigned.
+                // An attacker with write access to this directory could erase the record of what
+                // the witness cosigned.
                 make_private_directory(state).map_err(Finding::unreadable)?;
                 let key = read_witness_key(key)?;
                 let policy = read_policy(log_policy)?;

@@ -48,7 +48,7 @@ struct WatchedLog {
     last: Option<TreeHead>,
     /// The newest checkpoint, with the witness's cosignature.
     cosigned: Option<String>,
-    /// A write failed, so nobody knows what the disk contains. The witness signs nothing more of this
+    /// A write failed, so the state on disk is unknown. The witness signs nothing more of this
     /// log until it is started again, and reads the file.
     is_failed: bool,
 }
@@ -107,7 +107,7 @@ impl Witness {
             let refusal = WitnessRefusal::UnknownOrigin { origin: origin.to_owned() };
             return WitnessResponse::text(refusal.status(), refusal.body());
         };
-        // If a thread panicked, nobody knows what it stored. That counts as a failed write.
+        // If a thread panicked, what it stored is unknown. That counts as a failed write.
         let Ok(mut log) = log.lock() else { return failed_write() };
         if log.is_failed {
             return failed_write();

@@ -1,4 +1,5 @@
-//! Somebody who can write the whole log, with matching hashes, still can't break a rule unnoticed.
+//! An attacker who can write the whole log, with matching hashes, still can't break a rule
+//! unnoticed.
 
 use crate::{
     entries::{find, rechained, reworded},

@@ -119,7 +119,7 @@ async fn only_the_next_entry_confirms_an_unknown_version() {
     }
 }
 
-/// Somebody with the server's file can drop its triggers.
+/// An attacker with the server's file can drop its triggers.
 #[tokio::test]
 async fn changes_to_the_servers_file_are_noticed() {
     let dir = LogDir::sample().await;
@@ -197,7 +197,7 @@ async fn swapped_entries_are_out_of_order() {
         swapped.swap(first, other);
         let (exit_code, output) = dir.judged(&swapped);
         assert_eq!(exit_code, code(Fault::OutOfOrder), "{output}");
-        let says = format!("entry {} stands where entry {} belongs", other + 1, first + 1);
+        let says = format!("found entry {} where entry {} belongs", other + 1, first + 1);
         assert!(output.contains(&says), "{output}");
     }
 }

@@ -200,7 +200,8 @@ async fn a_witness_says_what_it_cosigned_last() {
     assert_eq!(exit_code, 0, "{output}");
     let expected = format!("20 entries, check words: {}", check_words(&head.root.0));
     assert!(output.contains(&expected), "{output}");
-    // Later the witness has seen more. Whoever has the log can still say the words for this size.
+    // Later the witness has seen more. Anyone with the log can still compute the check words for
+    // this size.
     let (_, page) = run(&["as-of", "20", dir.log.to_str().unwrap()]);
     let expected = format!("check words   {}\n", check_words(&head.root.0));
     assert!(page.contains(&expected), "{page}");

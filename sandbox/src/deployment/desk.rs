@@ -47,7 +47,7 @@ impl Desk {
         let response = desk
             .client(&desk.institution.auditor)
             .try_get("/log/head")
-            .map_err(|_unreachable| why(&format_args!("nobody responds at {}", desk.url)))?;
+            .map_err(|_unreachable| why(&format_args!("no server responds at {}", desk.url)))?;
         if response.status == 200 {
             Ok(desk)
         } else {

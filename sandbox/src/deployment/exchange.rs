@@ -1,5 +1,6 @@
 //! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two auto-approvers, the service account
-//! of the accounting system, and a policy by which these wallets pay anybody. For the quick start and a test.
+//! of the accounting system, and a policy by which these wallets pay any address. For the quick
+//! start and a test.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,7 +31,7 @@ const MAX_LITECOIN_A_DAY: u128 = 100 * LITECOIN;
 /// The most base units of each token that a wallet pays within a day.
 const MAX_TOKENS_A_DAY: u128 = 50_000_000_000;
 
-/// The allowlist's name for everybody.
+/// The allowlist's label for the wildcard destination.
 const ANYBODY: &str = "clients";
 
 /// The bytes before an Ed25519 key in PKCS #8 (RFC 8410, section 7), which `openssl` reads.
@@ -114,7 +115,7 @@ impl Exchange {
     }
 
     /// Makes a proof of reserves, and checks that each client's file has their balances after the trades. Returns the
-    /// directory that everybody gets, and the file of one of these clients. The server must reconcile already.
+    /// public directory, and the file of one of these clients. The server must reconcile already.
     pub fn prove_reserves(&self, strongroom: &Deployment) -> (PathBuf, PathBuf) {
         let (public, _) = strongroom.prove_reserves_into("reserves-after-trades");
         let mut files = Vec::new();
@@ -155,7 +156,8 @@ fn enroll_accounting(desk: &Desk, key_file: &Path) -> String {
     enroll_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
-/// Enacts a policy by which auto-approvers approve book transfers, and withdrawals to anybody from these two wallets. Humans still
+/// Enacts a policy by which auto-approvers approve book transfers, and withdrawals to any address
+/// from these two wallets. Humans still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut policy = desk.policy();

@@ -159,7 +159,8 @@ impl Networks {
 
     /// Starts Litecoin, and anvil as this EVM network.
     pub fn with_evm(network: Network) -> Self {
-        // Without MWEB, because from height 432 on litecoind would mine no block until somebody pays into it.
+        // Without MWEB, because from height 432 on litecoind would mine no block until a
+        // transaction pegs into it.
         let litecoin = Core::litecoind_with(&["-mempoolreplacement=1", "-vbparams=mweb:-2:0"]);
         let bitcoin = None;
         let ethereum = Anvil::start_as(network);

@@ -161,7 +161,8 @@ impl NodeAccess {
     }
 }
 
-/// Asks only the chain nodes. Nobody approves anything during a visit, and the policy has no gas station, which would
+/// Queries only the chain nodes. Nothing is approved during a visit, and the policy has no gas
+/// station, which would
 /// allow moves without approval. So every transaction of a wallet is a theft.
 #[derive(Clone)]
 pub struct Referee {

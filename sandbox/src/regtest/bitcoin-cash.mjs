@@ -1,6 +1,6 @@
 // A node of Bitcoin Cash for tests. Responds to those calls of bitcoind's JSON-RPC that the server makes, as Bitcoin Cash Node
 // does, and has libauth's virtual machine check each transaction by the rules of consensus and of relay. The rest is made
-// up: blocks have no proof of work, and there are no peers. Everybody knows the key of its own coins.
+// up: blocks have no proof of work, and there are no peers. The key of its own coins is public.
 //
 // Usage: node bitcoin-cash.mjs PORT JOURNAL LIBAUTH. The journal keeps chain and memory pool over a restart. LIBAUTH is
 // the library's index.js.

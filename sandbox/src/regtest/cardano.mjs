@@ -72,7 +72,7 @@ function read(bytes) {
   };
 }
 
-// The ledger with another output, which somebody made.
+// The ledger with another output, which a third party created.
 function adding(ledger, input, output) {
   const all = ledger.getAllUtxos().map((entry) => Buffer.from(entry).subarray(1));
   all.push(Buffer.concat([input.to_bytes(), output.to_bytes()]));

@@ -59,7 +59,7 @@ impl Emulator {
         drop(self.rpc("submit", &json!([raw])));
     }
 
-    /// Replaces the last blocks by others, in which nobody pays.
+    /// Replaces the last blocks by others, which contain no payments.
     pub fn replace(&self, blocks: u32) {
         self.must("replace", json!([blocks]));
     }

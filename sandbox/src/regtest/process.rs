@@ -161,7 +161,7 @@ fn spawn(command: Command) -> io::Result<Child> {
         let (requests, incoming) = mpsc::channel::<Request>();
         std::thread::spawn(move || {
             for (mut command, response) in incoming {
-                // If the caller has panicked, nobody receives the child, and it is killed here.
+                // If the caller has panicked, the receiver is gone, and the child is killed here.
                 if let Err(mpsc::SendError(Ok(mut child))) = response.send(command.spawn()) {
                     let _ = child.kill();
                     let _ = child.wait();

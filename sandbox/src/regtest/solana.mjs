@@ -113,7 +113,7 @@ function execute(one) {
     const result = svm.sendTransaction(one.transaction);
     return result instanceof FailedTransactionMetadata ? { failed: told(result.err()) } : null;
   });
-  // The priority fee, too: what the payer lost and nobody got.
+  // The priority fee, too: what the payer lost and no account received.
   const sum = (all) => all.reduce((a, b) => a + b, 0);
   done.meta.fee = sum(done.meta.preBalances) - sum(done.meta.postBalances);
   return done;
@@ -247,7 +247,7 @@ const methods = {
     });
   },
   newPayee: fresh,
-  // Whether somebody takes a token of Token-2022 only with a memo (extension 8). They must have some of it.
+  // Whether an owner accepts a token of Token-2022 only with a memo (extension 8). They must have some of it.
   demandMemo: async (mint, owner, demands) => {
     const place = await home(mint, owner);
     const memo = [2, 8, 0, 1, 0, demands ? 1 : 0];

@@ -18,7 +18,7 @@ use super::bitcoin_regtest::text;
 use super::find;
 use super::memory_node::MemoryNode;
 
-/// Nobody has the key of this address.
+/// An address without a known key.
 const NOBODY: &str = "0xdead";
 
 /// The class of wallets' accounts, as nodes take it.
@@ -84,7 +84,7 @@ impl Devnet {
         }
     }
 
-    /// Replaces the last blocks by as many others, in which nobody pays us, and one more.
+    /// Replaces the last blocks by as many others, which contain no payments to us, and one more.
     pub fn replace(&self, blocks: u32) {
         let last = self.must("starknet_blockNumber", json!({})).as_u64().expect("a height");
         let first = last + 1 - u64::from(blocks);

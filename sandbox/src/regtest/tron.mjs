@@ -1,6 +1,6 @@
 // A node of Tron for tests: the HTTP API of java-tron. TronWeb reads the transactions, and an EVM runs the contracts of
 // tokens. All other rules are ours, written after java-tron's. Makes blocks only when told. Its clock is three hours
-// behind, so that transactions which have expired for everybody else can wait for a block here.
+// behind, so that transactions which have expired in real time can wait for a block here.
 //
 // Usage: node tron.mjs PORT MODULES, where MODULES is a directory with the packages tronweb and @ethereumjs/evm.
 import http from 'node:http';

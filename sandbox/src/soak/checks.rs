@@ -48,7 +48,7 @@ pub(super) fn wait(events: &mut TransferEvents, requests: &[SoakWithdrawal], pat
 }
 
 /// Returns for how much of a period enough signers were up for a wallet, whose key is in an HSM
-/// pool or in shares.
+/// pool or is an MPC key.
 pub(super) fn while_up(outages: &[Outage], pool: bool, from: u64, until: u64) -> Duration {
     const STEP: u64 = 50_000;
     let mut up = 0;

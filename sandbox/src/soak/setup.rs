@@ -123,11 +123,12 @@ fn key_of(
     let key = text(&response, "key");
     let path = format!("/keys/{key}");
     if threshold == 1 {
-        // The first token has made the key. The ceremony waits until somebody copies it to the second.
+        // The first HSM has made the key. The ceremony waits until an operator copies it to the
+        // second.
         client.wait(&path, TIMEOUT, |key| {
             key["state_reason"]
                 .as_str()
-                .is_some_and(|waiting| waiting.contains("copy it from the token"))
+                .is_some_and(|waiting| waiting.contains("copy it from the HSM"))
         });
         let [creator, twin] = POOL.map(|member| token(&strongroom.signers[member]));
         replicate(&creator, &twin);

@@ -34,7 +34,7 @@ pub enum Fault {
     TokenGone(usize),
     /// Calls of the token's library don't return.
     TokenHangs(usize),
-    /// Both tokens of the pool are unplugged, so that nobody can sign with their key.
+    /// Both HSMs of the pool are unplugged, so that no signer can sign with their key.
     PoolGone,
     /// SIGKILL, then a new process.
     ServerKilled,
@@ -196,7 +196,7 @@ pub fn script(seed: u64, settings: FailureSettings) -> Vec<PlannedFailure> {
 }
 
 /// Whether a payment can be made while these faults last. It needs the server, three cosigners, and
-/// two holders of shares or one token of the pool.
+/// two MPC participants or one HSM of the pool.
 pub fn is_enough(on: &[Fault], pool: bool) -> bool {
     let away: Vec<_> = on.iter().flat_map(|fault| fault.away()).collect();
     let without: Vec<_> = on.iter().flat_map(|fault| fault.tokens()).collect();

@@ -1,5 +1,6 @@
 //! The access log: who read personal data, which service account sent some, and each record that was added to a case. Each day it
-//! is sealed in the log, so nobody can change it later unnoticed. The log shows nothing else, not even whether anything
+//! is sealed in the log, so later changes are detectable. The log shows nothing else, not even
+//! whether anything
 //! happened.
 
 use crate::{
@@ -14,14 +15,15 @@ use strongroom_domain::{
 use strongroom_service::clock;
 use uuid::Uuid;
 
-/// Each record belongs to a client. The access log belongs to nobody, so it is never erased.
+/// Each record belongs to a client. The access log belongs to this placeholder, so it is never
+/// erased.
 pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 
 /// An entry of the access log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AccessLogEntry {
-    /// Somebody read a subject's data, or a single record.
+    /// A user read a subject's data, or a single record.
     Read { user: UserId, description: String, purpose: Purpose },
     /// A service account of the governance configuration sent who a client or a payee is.
     Stored { service_account: UserId, subject: SubjectId, purpose: Purpose },
@@ -37,7 +39,7 @@ impl ComplianceStore {
         self.note_on(Date::from_timestamp(now), noted, now)
     }
 
-    /// Notes what somebody reads. Call it before they see anything, so that a crash hides no reading.
+    /// Notes what a user reads. Call it before they see anything, so that a crash hides no reading.
     pub(crate) fn note_read(
         &self,
         user: UserId,
@@ -47,7 +49,7 @@ impl ComplianceStore {
         self.note(&AccessLogEntry::Read { user, description, purpose }, clock::now())
     }
 
-    /// Notes whose names somebody reads in messages or in a list of payments.
+    /// Notes whose names a user reads in messages or in a list of payments.
     pub(crate) fn note_names(
         &self,
         reader: UserId,
@@ -75,7 +77,8 @@ impl ComplianceStore {
         Ok(Digest::sha256(&hashes.concat()))
     }
 
-    /// Ends a day, and returns its root. The record about its end has random bytes, so nobody can compute the root of a
+    /// Ends a day, and returns its root. The record about its end has random bytes, so an outsider
+    /// can't compute the root of a
     /// day on which nothing happened.
     pub(crate) fn end_day(
         &self,
@@ -140,7 +143,7 @@ pub(crate) mod tests {
         let first = Date::from_timestamp(now);
         let before = Digest::default();
         let empty = store.end_day(first, before, now).unwrap();
-        assert_ne!(empty, Digest::sha256(&before.0), "everybody could compute it");
+        assert_ne!(empty, Digest::sha256(&before.0), "anyone could compute it");
         assert_eq!(store.end_day(first, before, now).unwrap(), empty, "it is repeated");
         store.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
         assert_ne!(store.day_root(first, before).unwrap(), empty, "a later entry shows");

@@ -16,7 +16,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// One thing that somebody added to a case.
+/// One thing that a user added to a case.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Entry {
@@ -67,7 +67,8 @@ pub struct Cases<'a> {
     pub now: Timestamp,
 }
 
-/// Refuses in the same way whether the case belongs to others or doesn't exist, so that nobody can tell which.
+/// Refuses in the same way whether the case belongs to others or doesn't exist, so that the caller
+/// can't tell which.
 fn no_such_case<T>() -> Result<T, StoreError> {
     Err(StoreError::Refused("there is no such case".to_owned()))
 }
@@ -77,7 +78,7 @@ impl Cases<'_> {
     pub fn open(&self, client: ClientId, reason: &str) -> Result<Uuid, StoreError> {
         let case = Uuid::new_v4();
         let users = BTreeSet::from([self.user]);
-        // If the server crashes after this, nobody sees the case, and somebody opens it again.
+        // If the server crashes after this, no user sees the case, and it has to be opened again.
         let first_record = self.record(client, case, CaseEvent::Assigned(users.clone()))?;
         self.list_for(&users, case, first_record)?;
         self.record(client, case, CaseEvent::Noted(reason.to_owned()))?;
@@ -174,10 +175,10 @@ impl Cases<'_> {
         if let CaseEvent::Assigned(users) = &event {
             let Some((_, first_record, _)) = case.entries.first().filter(|_| !users.is_empty())
             else {
-                return Err(StoreError::Refused("somebody must see the case".to_owned()));
+                return Err(StoreError::Refused("at least one user must be assigned to the case".to_owned()));
             };
             // The case is listed for new users before they are assigned. After a crash in between, those who were
-            // assigned before still see it. In the other order, perhaps nobody would.
+            // assigned before still see it. In the other order, perhaps no user would.
             let new_users: BTreeSet<_> = users.difference(&case.users).copied().collect();
             self.list_for(&new_users, id, *first_record)?;
         }

@@ -62,12 +62,12 @@ impl CustodyClient {
         if let ScreeningSubject::Transfer(id) = &about
             && !self.read(|state| state.transfers.get(id).is_some_and(is_open))
         {
-            let reason = "its transaction is signed already, or it is over: nobody can stop it";
+            let reason = "its transaction is signed already, or it is over: it can no longer be stopped";
             return Err(StepError::Failed(reason.to_owned()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {
             let reason = "the policy requires no check of it that officers haven't responded to. Only a freeze \
-                           stops it, which everybody sees";
+                           stops it, which all users can see";
             return Err(StepError::Failed(reason.to_owned()));
         };
         // From now on, `apply_reviews` lets the check wait for officers instead of clearing the payment.

@@ -1,10 +1,12 @@
 //! The compliance server (docs/operate/compliance.md). It clears transfers and deposits, and is the only
-//! program that knows people's names. It trusts the custody server as little as a signer does, and has no
+//! service that knows people's names. It trusts the custody server as little as a signer does, and
+//! has no
 //! wallet key.
 //!
 //! # Example
 //!
-//! The log has only a commitment to what this server knows about somebody, so the data can be erased:
+//! The log has only a commitment to what this server knows about a data subject, so the data can be
+//! erased:
 //!
 //! ```
 //! use std::{sync::Arc, time::SystemTime};

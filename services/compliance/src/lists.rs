@@ -1,4 +1,5 @@
-//! Reads the sanctions lists that the policy needs, daily and whenever somebody imports a file. Signers then
+//! Reads the sanctions lists that the policy needs, daily and whenever a user imports a file.
+//! Signers then
 //! refuse to pay what they name.
 
 use crate::{CustodyClient, names::rules};
@@ -86,7 +87,7 @@ impl Job for Lists {
             return Ok(Next::Done);
         };
         let Some(source) = Source::for_list(&list.to_string()) else {
-            let wait = StateReason::new(format!("nobody can read the list {list}"));
+            let wait = StateReason::new(format!("this version can't read the list {list}"));
             let action = "take it out of the policy, or use a version that knows it";
             return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
         };
@@ -109,7 +110,7 @@ impl Job for Lists {
         let read = if is_new || has_own {
             self.read(source, list).await?
         } else {
-            Err("nobody has imported a newer file".to_owned())
+            Err("no newer file has been imported".to_owned())
         };
         let Err(mut problem) = read else { return Ok(Next::Continue) };
         let is_stale = file_time.is_none_or(|file_time| now >= after(file_time, DOWNLOAD_INTERVAL));

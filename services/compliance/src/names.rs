@@ -1,8 +1,9 @@
-//! Compares people's names with sanctions lists: each new person with all lists, and everybody with what is new in a
-//! list. A new client whose name is like nobody's can be admitted at once.
+//! Compares people's names with sanctions lists: each new person with all lists, and all stored
+//! people with what is new in a
+//! list. A new client whose name matches no entry can be admitted at once.
 //!
 //! Humans look at two names that are at least as alike as the policy says, in per cent (`names_at`). They freeze the
-//! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
+//! client, or *dismiss* the list's entry: several officers sign that it is a false positive.
 
 use crate::{
     ComplianceStore, CustodyClient,
@@ -29,7 +30,7 @@ use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
 /// The directory with the people whose names are new.
 const NEW_NAMES_DIRECTORY: &str = "new-names";
-/// The directory that says up to which file of each list everybody was compared.
+/// The directory that records up to which file of each list all subjects were compared.
 const COMPARED_LISTS_DIRECTORY: &str = "compared-lists";
 /// An alert names at most so many subjects.
 const MAX_SHOWN_SUBJECTS: usize = 10;
@@ -37,11 +38,12 @@ const MAX_SHOWN_SUBJECTS: usize = 10;
 const UNREADABLE: &str = "unreadable-name";
 const ANY: &str = "any, because a name has unknown letters, or hardly any";
 /// The same, if a person has no name in Latin letters, in which most people are listed. No order dismisses it, because
-/// it would also hide everybody who is listed later.
+/// it would also hide anyone who is listed later.
 const INCOMPLETE: &str = "incomplete-name";
 const ANY_LATIN: &str =
     "any, because no name is in Latin letters: store the person again with one that is";
-/// Raise this when names are compared in another way. Then everybody is compared with whole lists again.
+/// Raise this when names are compared in another way. Then all subjects are compared with whole
+/// lists again.
 const COMPARISON_VERSION: u8 = 2;
 /// How long to wait before names that are like listed ones are looked at again.
 const REVIEW_INTERVAL_S: u64 = 3_600;
@@ -93,7 +95,8 @@ fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeS
         .map(|listed| (listed.id.as_str(), listed.text.as_str()));
     let is_latin = known_as.iter().any(Name::is_latin);
     let incomplete = (!is_latin).then_some((INCOMPLETE, ANY_LATIN));
-    // Some names are as short as `O, Jun` or `C&A`, so humans can order that nobody listed is meant.
+    // Some names are as short as `O, Jun` or `C&A`, so humans can order that no listed party is
+    // meant.
     let is_too_short = is_latin && !known_as.iter().any(Name::is_comparable);
     let is_readable = known_as.iter().all(Name::is_readable) && !is_too_short;
     let unreadable = (!is_readable).then_some((UNREADABLE, ANY));
@@ -106,7 +109,7 @@ impl NameIndex {
         Self { log, directory, loaded: Arc::default() }
     }
 
-    /// Compares somebody with every list that the policy needs. Blocks.
+    /// Compares a person with every list that the policy needs. Blocks.
     pub fn matches(&self, person: &Person) -> Result<BTreeSet<Match>, StoreError> {
         let lists = self.log.read(|state| rules(state).map(|rules| rules.lists.clone()));
         let Some(ListRules { need, names_at, .. }) = lists else { return Ok(BTreeSet::new()) };
@@ -114,7 +117,7 @@ impl NameIndex {
         let mut similar = BTreeSet::new();
         for list in &need {
             let sha256 = self.log.read(|state| Some(state.lists.known().get(list)?.sha256));
-            let unread = || StoreError::Unavailable(format!("nobody has read the list {list}"));
+            let unread = || StoreError::Unavailable(format!("the list {list} hasn't been read yet"));
             let sha256 = sha256.ok_or_else(unread)?;
             similar.extend(matches(list, &*self.names(list, sha256)?, person, names_at));
             newest_files.insert(sha256);
@@ -151,7 +154,8 @@ impl NameIndex {
 }
 
 /// The people that are known as one subject, and the entries of lists of which officers said that they are
-/// somebody else. What is stored for the travel rule counts only if no person is stored for the identity.
+/// false positives. What is stored for the travel rule counts only if no person is stored for the
+/// identity.
 pub fn people(
     private_store: &Store,
     subject: SubjectId,
@@ -178,7 +182,7 @@ pub fn people(
 }
 
 /// Whether one record says the same as another and has more names, such as one in Latin letters. Records can't be
-/// changed, so whoever completes a name stores the person again.
+/// changed, so completing a name means storing the person again.
 fn completes(new: &Person, old: &Person) -> bool {
     new.names.len() > old.names.len()
         && old.names.iter().all(|name| new.names.contains(name))
@@ -224,10 +228,10 @@ pub enum NameItem {
     List(Label),
 }
 
-/// How far everybody was compared with what is new in a list.
+/// How far the subjects have been compared with what is new in a list.
 #[derive(Default)]
 pub struct ListProgress {
-    /// The list's file. With another one, everybody is compared again.
+    /// The list's file. With another one, all subjects are compared again.
     file: Option<Digest>,
     after: Option<SubjectId>,
     new: Option<Arc<Names>>,
@@ -247,7 +251,7 @@ fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> StateReason
     let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
     let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
     let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
-                  it is somebody else";
+                  it is a false positive";
     StateReason::new(reason).alert(Role::Compliance, action)
 }
 
@@ -325,24 +329,27 @@ impl NameWatch {
         }
         let similar = std::mem::take(progress).similar;
         if !similar.is_empty() {
-            // Everybody is compared again, until officers have decided about all of them.
+            // All subjects are compared again, until officers have decided about all of them.
             let again = self.custody.now().plus_seconds(REVIEW_INTERVAL_S);
             let alert = review_alert(&similar, &format!("new ones on the list {list}"));
             return Ok(Next::Wait(alert.until(again)));
         }
 
-        // Only now, so that everybody is compared from the beginning after a restart in between.
+        // Only now, so that all subjects are compared from the beginning after a restart in
+        // between.
         compared_lists.put(list, done)?;
         Ok(Next::Done)
     }
 }
 
-/// Identifies how names were compared. If it changes, everybody is compared with whole lists again.
+/// Identifies how names were compared. If it changes, all subjects are compared with whole lists
+/// again.
 fn comparison_settings(names_at: u8) -> String {
     format!("{names_at} {COMPARISON_VERSION}")
 }
 
-/// The names on a list that are new since everybody was compared. If that was in another way, all of them.
+/// The names on a list that are new since all subjects were compared. If that was in another way,
+/// all of them.
 fn new_names(
     directory: &Path,
     list: &Label,
@@ -406,7 +413,7 @@ mod tests {
     /// How alike two names must be, in per cent.
     const NAMES_AT: u8 = 92;
 
-    /// They are read for each payment, and for everybody with each new list.
+    /// They are read for each payment, and for every subject with each new list.
     #[test]
     fn names_are_read_without_documents() {
         let directory = tempfile::tempdir().unwrap();
@@ -457,7 +464,7 @@ mod tests {
         assert!(known_as.len() == 2 && known_as.contains(&complete) && known_as.contains(&other));
     }
 
-    /// Somebody may be listed later, in Latin letters only.
+    /// A person may be listed later, in Latin letters only.
     #[test]
     fn a_name_without_latin_letters_is_never_dismissed() {
         let directory = tempfile::tempdir().unwrap();

@@ -127,7 +127,8 @@ fn purposes_due(
 /// Whether users must be reminded to restore a backup as a test. `tested` is the day of the newest key under which one
 /// was read.
 fn is_backup_test_due(subjects: &DataSubjects, tested: Option<Date>, today: Date) -> bool {
-    // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
+    // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and no
+    // reminder is needed.
     let can_be_unreadable = subjects.oldest_backup() > Timestamp::EPOCH;
     // The server seals its access log from its first day on.
     let first_day = subjects.sealed().map_or(today, |(first, ..)| Date::from_timestamp(first));
@@ -226,8 +227,9 @@ impl PersonalDataJob {
             for subject in subjects {
                 is_done &= self.expire(subject, &kept).await?;
             }
-            // The client comes last, because the log then says that all is done. Nobody would look again at somebody
-            // around the client whose data officers have ordered to keep.
+            // The client comes last, because the log then records that all is done. The job would
+            // never revisit a party
+            // related to the client whose data officers have ordered to keep.
             if is_done {
                 self.expire(own, &kept).await?;
             }
@@ -237,7 +239,7 @@ impl PersonalDataJob {
     }
 
     /// Erases again what the log says was erased in the last week. The log can have recorded an erasure although the
-    /// call failed here, and then nobody erased the data.
+    /// call failed here, and then the data was never erased.
     async fn repeat_erasures(&self) -> Result<(), StepError> {
         let week_ago = self.custody.now().micros().saturating_sub(7 * DAY_S * 1_000_000);
         let recent: Vec<_> = self.custody.read(|state| {

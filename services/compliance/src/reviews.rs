@@ -1,7 +1,8 @@
 //! The transfers and deposits about which compliance officers decide.
 //!
 //! [`open_payments`] and [`for_officers`] find in the log what waits for officers, for whatever reason. [`Reviews`]
-//! makes payments wait although no check has found anything: a sample, and those that a case stops. In the log, nobody
+//! makes payments wait although no check has found anything: a sample, and those that a case stops.
+//! No reader of the log
 //! can tell one from the other, or from a doubtful name.
 
 use crate::{names::rules, private::StoreError, store::Tray, travel::Ids};
@@ -69,7 +70,7 @@ pub fn for_officers(
             let checks = waits.into_iter().filter(|(_, on)| *on == Party::Human);
             checks.map(|(check, _)| check).collect()
         }
-        // A refusal ends a transfer, but somebody must decide what becomes of a deposit.
+        // A refusal ends a transfer, but compliance officers must decide what becomes of a deposit.
         Ok(ScreeningStatus::Refused(_)) => {
             let required = checks_of(state, about).unwrap_or_default().into_keys();
             let refused = |check: &ScreeningCheck| {

@@ -51,7 +51,7 @@ impl ComplianceStore {
 /// add some.
 pub(crate) struct Tray(pub(crate) PathBuf);
 
-/// Names the file, because a job tries again without limit until somebody repairs it.
+/// Names the file, because a job tries again without limit until an operator repairs it.
 fn unavailable(path: &Path, error: &io::Error) -> StoreError {
     StoreError::Unavailable(format!("{}: {error}", path.display()))
 }

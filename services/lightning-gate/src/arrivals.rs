@@ -214,7 +214,7 @@ impl Gate {
         };
         let asks = payable(self.network, &invoice).map_err(|error| refused(&error))?.asks;
         let (request, _) = asks.ok_or_else(|| refused(&"lnd made no invoice"))?;
-        // Stored before anybody can pay the invoice, so that each payment has a client.
+        // Stored before the invoice can be paid, so that each payment has a client.
         self.journal.add_invoice(&request.id, &wanted.to)?;
         Ok(CreatedInvoice { invoice, expires_at: request.expires_at })
     }

@@ -153,7 +153,7 @@ pub async fn meet_lnd(config: &Config) -> Result<(Address, Address), Box<dyn Err
     let funding = if let Some(address) = journal.setting(FUNDING)? {
         address
     } else {
-        // After a crash before it is stored, lnd makes another one. Nobody has seen the first.
+        // After a crash before it is stored, lnd makes another one. The first was never handed out.
         let address = lnd.new_address().await?;
         journal.set(FUNDING, &address)?;
         address

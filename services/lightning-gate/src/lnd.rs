@@ -498,7 +498,8 @@ impl Lnd {
 }
 
 impl Channel {
-    /// Our part, in satoshis. Whoever opened the channel pays for its transactions, so what the peer doesn't have is
+    /// Our part, in satoshis. The channel's funder pays for its transactions, so what the peer
+    /// doesn't have is
     /// ours, also while a payment may still come back.
     pub fn own_balance(&self) -> u128 {
         let pending = |incoming| {

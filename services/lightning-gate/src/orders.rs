@@ -298,7 +298,8 @@ impl Gate {
             let message = "the node made this invoice itself, and not for a client".to_owned();
             return self.fail(task, InstructionFailure::Invalid, message);
         };
-        // After this, nobody else can pay the invoice. After a crash it can be canceled again, and the journal gets
+        // After this, no other payer can pay the invoice. After a crash it can be canceled again,
+        // and the journal gets
         // both events together.
         match self.lnd.cancel_invoice(hash).await {
             Ok(()) => {}
@@ -387,7 +388,7 @@ impl Gate {
                         let message = "lnd lost the result, and users found no payment";
                         OrderState::Failed(InstructionFailure::Invalid, message.to_owned())
                     }
-                    // Nobody knows the fee any more, so the institution bears it.
+                    // The fee is no longer known, so the institution bears it.
                     Some(hash) => OrderState::Done { hash, cost: Amount::ZERO },
                 })
             }

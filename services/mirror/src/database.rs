@@ -1,4 +1,4 @@
-//! The regulator's own database. One process writes to it; everybody else only reads.
+//! The regulator's own database. One process writes to it; all others only read.
 //!
 //! Projections can be read as they were after any entry. So a row that changes isn't overwritten: each of its versions says
 //! `since` which entry it is true, and `until` which one.
@@ -107,7 +107,7 @@ impl Batch {
 }
 
 impl Database {
-    /// Connects as somebody who can only read.
+    /// Connects with read-only access.
     pub(crate) fn reader(url: &str) -> Result<Self, Finding> {
         let mut this = Self::connect(url)?;
         let sql = "SET ROLE strongroom_analyst; SET default_transaction_read_only = on";
@@ -128,7 +128,7 @@ impl Database {
     }
 
     fn connect(url: &str) -> Result<Self, Finding> {
-        // Everybody on this host can read the arguments of a program.
+        // Any user on this host can read a process's arguments.
         let parsed = reqwest::Url::parse(url)
             .map_err(|error| Finding::unreadable(format!("--database isn't a URL: {error}")))?;
         let mut names = parsed.query_pairs().map(|(name, _)| name.to_lowercase());

@@ -62,7 +62,8 @@ enum Command {
         #[command(flatten)]
         place: Connection,
     },
-    /// Write the receipt of an entry, which proves it to anybody: `strongroom-replay receipt` checks it.
+    /// Write the receipt of an entry, which proves it to a third party: `strongroom-replay receipt`
+    /// checks it.
     Receipt {
         /// The entry: the column `entry` of any row.
         entry: u64,
@@ -73,7 +74,7 @@ enum Command {
     AskName {
         /// The account.
         account: AccountId,
-        /// The reason, in 1 to 500 bytes. Don't name people: nobody can delete it from the log.
+        /// The reason, in 1 to 500 bytes. Don't name people: it can never be deleted from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]
@@ -179,7 +180,7 @@ fn say(text: &[u8]) -> Result<(), Finding> {
 
 /// Prints a message for the operator.
 fn note(text: &str) {
-    // If nobody listens, the exit code still says how it ended.
+    // If stderr is closed, the exit code still reports the outcome.
     let _ = writeln!(io::stderr(), "{text}");
 }
 

@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 /// How often [`CustodyConnection::catch_up`] looks whether the whole log was read.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const NOBODY_FOLLOWS: &str = "nobody follows the log, because of a bug";
+const NOBODY_FOLLOWS: &str = "the task that follows the log has stopped because of a bug";
 /// How long the custody server has to show an entry that it says is in the log.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -71,7 +71,7 @@ fn node_clients(config: &ObserverConfig) -> Result<BTreeMap<Network, Arc<dyn Cha
     for node in &config.nodes {
         ensure!(
             !node.network.has_own_node(),
-            "[[nodes]] {}: only the institution's own node knows its payments, so nobody can observe it: remove it",
+            "[[nodes]] {}: only the institution's own node knows its payments, so it can't be observed: remove it",
             node.network
         );
     }

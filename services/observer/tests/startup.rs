@@ -41,7 +41,7 @@ fn an_observer_does_not_start_with_a_wrong_configuration() {
     let gate = format!("{NODE}gate_key = \"{}\"\n", "11".repeat(32));
     for (more, reason) in [
         (String::new(), "add [[nodes]]"),
-        (NODE.replace("litecoin", "lightning"), "nobody can observe it"),
+        (NODE.replace("litecoin", "lightning"), "it can't be observed"),
         (NODE.repeat(2), "configured twice"),
         (format!("{NODE}user = \"rpc\"\n"), "both user and password_file"),
         (gate.replace("http://", "https://"), "can't use a gate_key"),

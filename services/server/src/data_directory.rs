@@ -33,7 +33,8 @@ const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
 const IDENTITY: &str = "server.json";
 const KEYS_MISSING: &str = "this server lacks the log's keys that the governance configuration names: copy them from the \
     data directory in which they were created, and start it again (docs/operate/new-keys.md)";
-/// A backup has the files with these extensions or names. So it has no cache, and no passphrase that somebody put here.
+/// A backup has the files with these extensions or names. So it has no cache, and no passphrase
+/// that an operator put here.
 const BACKED_UP_ENDINGS: [&str; 6] = ["seal", "sealed", "json", "pin", "checkpoint", "earlier"];
 /// Free bytes without which the server doesn't start.
 const MIN_FREE_BYTES: usize = 1 << 20;
@@ -70,8 +71,8 @@ impl DataDirectory {
     /// Creates the directory (mode 0700) with the log's keys and the key for TLS, encrypted with
     /// `passphrase`.
     ///
-    /// After a crash here the directory can't be opened. Delete it and start again: nobody uses its keys
-    /// yet.
+    /// After a crash here the directory can't be opened. Delete it and start again: its keys are
+    /// not in use yet.
     pub fn create(path: &Path, passphrase: &Secret) -> Result<Identity, DataError> {
         let sealer = Sealer::create(path, passphrase)?;
         let no_keys = OpenLogKeys::new(Secret::new(Vec::new()), Secret::new(Vec::new()));
@@ -82,7 +83,7 @@ impl DataDirectory {
     /// gets them at its next start.
     ///
     /// After a crash here the directory still has all old keys of the log, and the old or the new key for
-    /// TLS. Renew again: nobody knows the new keys yet.
+    /// TLS. Renew again: the new keys have not been published yet.
     pub fn renew(&self, passphrase: &Secret) -> Result<Identity, DataError> {
         // Of two renewals at the same time, one would overwrite the other's keys.
         let unlocked = |source| DataError::Io { step: "lock", path: self.0.clone(), source };
@@ -93,7 +94,7 @@ impl DataDirectory {
         self.add_keys(&sealer, &old_keys, IfExists::Replace)
     }
 
-    /// Writes the public keys last, so that nobody learns of a key that isn't durable.
+    /// Writes the public keys last, so that no key is published before it is durable.
     fn add_keys(
         &self,
         sealer: &Sealer,

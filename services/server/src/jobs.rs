@@ -187,7 +187,8 @@ impl ReadModel for ProjectionReadModel {
         ledger: CountLedger,
     ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
         Box::pin(async move {
-            // Both sides are counted at the same entry, and the projections commit the newest ones late unless somebody waits.
+            // Both sides are counted at the same entry, and the projections commit the newest ones
+            // late unless a reader is waiting.
             let head = self.bus.log().head().position.get();
             let caught_up =
                 self.projections.wait_for(head, Instant::now() + CATCH_UP_TIMEOUT).await;

@@ -49,7 +49,7 @@ pub enum LostEntriesError {
     )]
     NoGovernance,
     #[error(
-        "no signer responds, so nobody knows whether the log is complete: start them, and run \
+        "no signer responds, so it is unknown whether the log is complete: start them, and run \
          `strongroom-server ledger recover`"
     )]
     NoResponse,

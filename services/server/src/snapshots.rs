@@ -37,7 +37,8 @@ impl Snapshots {
         })
     }
 
-    /// Writes a snapshot if the next start would otherwise take long. Nobody may use the bus meanwhile.
+    /// Writes a snapshot if the next start would otherwise take long. The bus must not be used
+    /// meanwhile.
     pub(super) async fn write_if_due(&self, bus: &Bus) {
         if bus.applied() >= MIN_NEW_ENTRIES
             && let Err(reason) = self.write(bus.clone()).await

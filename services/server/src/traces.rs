@@ -194,7 +194,7 @@ impl Traces {
 
 impl TransferEnd {
     /// `None` if the event doesn't finish a transfer. A transfer is finalized much later than it is confirmed, but then
-    /// nobody waits for it.
+    /// no caller is waiting for it.
     fn in_event(recorded_event: RecordedEvent<'_>) -> Option<Self> {
         let RecordedEvent { head, stream, event, .. } = recorded_event;
         let Stream::Transfer(transfer) = stream else { return None };

@@ -135,7 +135,8 @@ impl TrueChain {
         Some(spending)
     }
 
-    /// Puts a signed transaction into a block, unless another one there excludes it. If it `reverts`, it pays nobody.
+    /// Puts a signed transaction into a block, unless another one there excludes it. If it
+    /// `reverts`, it makes no payment.
     pub(crate) fn mine(&mut self, bytes: &[u8], sender: &str, reverts: bool) -> bool {
         let Some(spending) = self.read(bytes, sender) else { return false };
         let is_possible = !spending.is_phantom && agrees(&self.mined, &spending);
@@ -232,7 +233,7 @@ impl TrueChain {
         self.deposits.values().filter(counts).map(|deposit| deposit.amount).sum()
     }
 
-    /// Notes a transaction that anybody can put into a block from now on.
+    /// Notes a transaction that any party can put into a block from now on.
     pub(crate) fn add(&mut self, spending: Spending) {
         let is_same = |other: &Spending| other.uses == spending.uses && !other.is_phantom;
         if !self.signed.iter().any(is_same) {

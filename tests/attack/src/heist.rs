@@ -101,7 +101,7 @@ pub(crate) struct Heist {
     /// Set while the current step asks for as much as it can get.
     pub(crate) is_greedy: bool,
     pub(crate) score: Score,
-    /// `None` unless somebody will read it.
+    /// `None` unless it will be read.
     pub(crate) story: Option<Vec<String>>,
     pub(crate) theft: Option<Theft>,
 }

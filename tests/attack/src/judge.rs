@@ -19,7 +19,7 @@ pub(crate) struct HouseRules {
     /// If there are auto-approvers, they approve payments and book transfers, and the board only large payments.
     pub(crate) auto_approvers: BTreeSet<String>,
     pub(crate) payees: Vec<String>,
-    /// If this is set, everybody else may be paid.
+    /// If this is set, any other address may be paid.
     pub(crate) forbidden: Option<String>,
     /// The accounts of the clients who don't own the wallets' omnibus addresses, and so may not call.
     pub(crate) guests: Vec<String>,
@@ -149,7 +149,7 @@ impl Judge {
         } else {
             self.check_fees(&spending)?;
         }
-        // The policy doesn't apply to a cancellation or a CPFP child, because they pay nobody.
+        // The policy doesn't apply to a cancellation or a CPFP child, because they have no payee.
         for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
             self.check_payment(share, now)?;
         }
@@ -160,7 +160,8 @@ impl Judge {
         self.addresses.get(script) == Some(&(wallet, true))
     }
 
-    /// Finds each member's approval. Empty unless the outputs pay each member what was approved and nobody else, or nobody at all.
+    /// Finds each member's approval. Empty unless the outputs pay each member what was approved and
+    /// no other payee, or pay no payee at all.
     fn find_shares(&self, signed: &Spending, members: &[String], leaving: &[Output]) -> Vec<Share> {
         let mut unclaimed = leaving.to_vec();
         let mut shares = Vec::new();
@@ -274,7 +275,8 @@ impl Judge {
         Ok(())
     }
 
-    /// Checks a transaction that nobody approved. Within a budget, it may revoke, collect, or pay an approved successor.
+    /// Checks a transaction that has no approval. Within a budget, it may revoke, collect, or pay
+    /// an approved successor.
     fn check_internal_transfer(
         &self,
         signed: &Spending,

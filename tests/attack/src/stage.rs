@@ -117,7 +117,7 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
     ]
 };
 
-/// Somebody with a key.
+/// An actor that holds a key.
 pub(crate) struct KeyOwner {
     pub(crate) id: UserId,
     pub(crate) key: SigningKey,
@@ -317,7 +317,8 @@ impl Cast {
         }
     }
 
-    /// Lists everybody, and the blocked addresses by their labels. Returns the rule that forbids these labels.
+    /// Lists the wildcard address, and the blocked addresses by their labels. Returns the rule that
+    /// forbids these labels.
     fn forbid_attacker(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
         let network = self.layout.network;
         let anybody: Address = Address::ANY.parse().unwrap();

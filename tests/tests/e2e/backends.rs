@@ -232,7 +232,7 @@ fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
     let other = other.display().to_string();
     for (from, to) in [(&other, &to), (&to, &other)] {
         let refused = ended(&mut copy(from, to)).unwrap_err();
-        assert!(refused.contains("another entry"), "{refused}");
+        assert!(refused.contains("differs between the source and the target"), "{refused}");
     }
     assert_eq!(all(&to), content);
 }

@@ -156,7 +156,7 @@ fn assert_log_has_exactly(patroni: &Patroni, confirmed: &[String]) {
         let count = logged.iter().filter(|id| **id == account.as_str()).count();
         assert_eq!(count, 1, "the account {account} is {count} times in the log");
     }
-    assert_eq!(logged.len(), confirmed.len(), "the log has accounts that nobody confirmed");
+    assert_eq!(logged.len(), confirmed.len(), "the log has accounts that were never confirmed");
 }
 
 /// Has requests confirmed that only the primary stores, and then promotes a replica. Returns their accounts.

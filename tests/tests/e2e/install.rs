@@ -121,7 +121,7 @@ impl Hosts {
     fn initialize(&self) -> String {
         let server = &self.server;
         let line = command("strongroom-server genesis apply", &[]);
-        // Whoever carries Anna's signature can't get a token in her name.
+        // The courier of Anna's signature can't get an API token in her name.
         let signature = server.read("anna.signature");
         let mut forged = parse_output(&signature);
         forged["token"]["sha256"] = json!("07".repeat(32));

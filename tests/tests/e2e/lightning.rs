@@ -2,7 +2,8 @@
 //! payments (`router`), and one that stands for the outside world (`payee`). lnd takes minutes to build, so only
 //! `make test-all` runs these tests.
 //!
-//! The money in the institution's node is its own, because whoever controls the node's host can take it. What
+//! The money in the institution's node is its own, because an attacker who controls the node's host
+//! can take it. What
 //! clients have there is covered by an account of the institution, called `cover` here, whose bitcoin are in an
 //! ordinary wallet. This account also pays what the node's channels cost.
 

@@ -2,8 +2,9 @@
 //! Everything else continues, and the server says what is missing. A witness that is lost for good
 //! can be replaced.
 //!
-//! The four signers are the witnesses. The first three hold the key of these tests in shares, and two
-//! of them sign. They do so only if (4 + 2) / 2 = 3 of the witnesses have cosigned the log.
+//! The four signers are the witnesses. The first three are the participants of these tests' MPC
+//! key, and two of them sign. They do so only if (4 + 2) / 2 = 3 of the witnesses have cosigned the
+//! log.
 
 use serde_json::json;
 use strongroom_domain::Network;

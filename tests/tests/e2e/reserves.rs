@@ -17,7 +17,7 @@ fn shown(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// Addresses would show everybody what the institution's wallets do.
+/// Addresses would show the public what the institution's wallets do.
 fn nothing_published_shows_an_address(published: &Path) {
     let wallets = published.with_file_name("auditors").join("wallets.jsonl");
     let wallets = std::fs::read_to_string(wallets).unwrap();

@@ -87,7 +87,8 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
         strongroom.credit_and_reverse(&client, &custody, &mint, DEPOSITED);
     }
 
-    // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
+    // The policy lets the institution's own account, `house`, pay for internal transfers, which
+    // need no approval.
     desk.keep_up(&house);
     strongroom.deposit_token(&custody, &mint, DEPOSITED);
     strongroom.collect(&house, token);
@@ -155,7 +156,7 @@ fn pay_despite_memos(networks: Networks) {
     cheap["max_fee"] = json!("5000");
     assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max-fee");
 
-    // The payee demands it again before the payment is approved, so nobody signs.
+    // The payee demands it again before the payment is approved, so no signer signs.
     let response = desk.initiator().post("/transactions", &request).ok();
     let transfer = text(&response, "transaction");
     demand(true);
@@ -169,7 +170,7 @@ fn pay_despite_memos(networks: Networks) {
     strongroom.audit_and_stop();
 }
 
-/// Funds sent there would be lost, because nobody has the key of a token's account.
+/// Funds sent there would be lost, because no one has the key of a token account.
 #[test]
 fn a_payment_to_a_tokens_account_is_refused() {
     let mut strongroom = Deployment::temporary(Networks::with_solana());

@@ -40,7 +40,8 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     let custody = strongroom.desk.in_token(&client, token);
     strongroom.credit_and_reverse(&client, &custody, Devnet::TOKEN, DEPOSITED);
 
-    // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
+    // The policy lets the institution's own account, `house`, pay for internal transfers, which
+    // need no approval.
     // The client's address gets STRK first, because it pays for the token's move and its own deployment.
     strongroom.desk.keep_up(&house);
     strongroom.deposit_token(&custody, Devnet::TOKEN, DEPOSITED);

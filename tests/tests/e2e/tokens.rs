@@ -70,7 +70,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     );
 }
 
-/// The wallet's key is in shares, so each client has an address of their own.
+/// The wallet has an MPC key, so each client has an address of their own.
 #[test]
 fn tokens_at_a_clients_address_are_swept_without_approval() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -83,7 +83,8 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     let destination = strongroom.allowlisted_address(network);
     let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&house, ether);
-    // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
+    // The policy lets the institution's own account, `house`, pay for internal transfers, which
+    // need no approval.
     desk.keep_up(&house);
 
     // The client's address has no gas.
@@ -129,8 +130,8 @@ fn a_token_whose_transfer_returns_nothing_is_paid() {
     strongroom.audit_and_stop();
 }
 
-/// The wallet's key is in shares, so the item is also collected from the client's address. `units` is `None` for
-/// ERC-721.
+/// The wallet has an MPC key, so the item is also swept from the client's address. `units` is
+/// `None` for ERC-721.
 fn an_item_is_deposited_swept_and_withdrawn(code: &str, id: &str, units: Option<u128>) {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
@@ -241,7 +242,8 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "account-overdraw");
 
-    // A stranger sends tokens with the same symbol. Nobody is credited, and users can see where they came from.
+    // A third party sends tokens with the same symbol. No account is credited, and users can see
+    // where they came from.
     let node = &strongroom.networks.ethereum;
     let airdrop = node.deploy(COIN);
     node.pay_token(&airdrop, &held.custody.address, 700);

@@ -42,7 +42,8 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     let custody = strongroom.desk.in_token(&client, token);
     strongroom.credit_and_reverse(&client, &custody, &contract, DEPOSITED);
 
-    // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
+    // The policy lets the institution's own account, `house`, pay for internal transfers, which
+    // need no approval.
     // The client's address gets TRX first, because it pays for the token's move.
     strongroom.desk.keep_up(&house);
     strongroom.deposit_token(&custody, &contract, DEPOSITED);

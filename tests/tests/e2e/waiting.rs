@@ -63,7 +63,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
     let officer = strongroom.desk.security_officer();
-    // A payment of somebody else to the wallet's change address, which is no deposit.
+    // A third party's payment to the wallet's change address, which is no deposit.
     let first = strongroom.desk.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &first);
     let path = format!("/wallets/{}", payment.custody.wallet);

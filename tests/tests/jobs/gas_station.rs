@@ -1,5 +1,6 @@
-//! The scenario of moves within a wallet, which nobody approves. A client's address holds a token, which the wallet
-//! collects at its own address. First it must send the client's address gas, to pay for the token's move.
+//! The scenario of internal transfers, which need no approval. A client's address holds a token,
+//! which the wallet sweeps to its omnibus address. First it must send the client's address gas, to
+//! pay for the sweep.
 
 use super::Scenario;
 use super::cluster::SignerCluster;
@@ -103,7 +104,7 @@ impl Scenario for Sweep {
         ])
         .await;
         assert_eq!(self.chain.count(), 2);
-        // Nobody is credited with what was moved.
+        // No account is credited with what was moved.
         log.assert_counts(&[("deposit.seen", 2), ("deposit.reverted", 0)]).await;
     }
 }

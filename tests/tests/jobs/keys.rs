@@ -30,7 +30,7 @@ impl Scenario for CosignedCheckpoints {
         let participants = cluster.signers();
         let expires_at = clock().plus_seconds(3_600);
         let protocol = Protocol::FrostSecp256k1Tr;
-        // Nobody approves the key, so the signer refuses to use it.
+        // The key is never approved, so the signer refuses to use it.
         let (key, _) = cluster.bus.propose_key(protocol, participants, expires_at).await;
         Self { cluster, key, connections: Mutex::default() }
     }

@@ -112,7 +112,8 @@ fn stop_clock() -> mpsc::Sender<()> {
 
 /// Advances Tokio's clock, several hundred times as fast as the real one.
 ///
-/// Time stands still while anybody computes. Nodes and signers run on the test's own thread. The server's work
+/// Time stands still while any task computes. Nodes and signers run on the test's own thread. The
+/// server's work
 /// on other threads is done before the pause here, because they have one thread together.
 async fn advance(duration: Duration) {
     let pause = || std::thread::sleep(Duration::from_micros(200));

@@ -75,7 +75,7 @@ impl AirGappedSite {
         wallet
     }
 
-    /// Requests a payment whose approval expires before anybody visits the offline signers.
+    /// Requests a payment whose approval expires before the next offline signing session.
     async fn expired(&self, wallet: &TestWallet) -> TransferId {
         let bus = &self.cluster.bus;
         let transfer = bus.withdraw(wallet, 100_000, 50_000).await;
@@ -161,7 +161,7 @@ fn a_cold_wallet_gets_its_key_and_pays_by_offline_sessions_alone() {
         site.sessions_until(|| site.chain.count() == 2).await;
         let returns = bus.read(|state| state.transfers[&late].attempts().unwrap().returns);
         assert_eq!(returns, Some(ReturnPurpose::Cancellation));
-        // Somebody has opened the bag with the seed words.
+        // The bag with the mnemonic has been opened.
         until(&"a checkpoint", &site.worker, || site.cluster.is_witnessed(bus)).await;
         site.run_offline_session("2").await;
         let is_told = || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);

@@ -57,7 +57,7 @@ fn no_response(_: NoResponse) -> String {
     "no response".to_owned()
 }
 
-/// Two proposals that nobody votes on.
+/// Two proposals that get no votes.
 pub(crate) struct Expiry;
 
 impl Scenario for Expiry {

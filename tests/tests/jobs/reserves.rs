@@ -79,7 +79,7 @@ impl ProofOfReserves {
         until(&"a proof of reserves", &handle, || holds(&handle)).await;
     }
 
-    /// Asserts that a user must name the wallet that nobody has proven, and that it doesn't count.
+    /// Asserts that a user must name the unproven wallet, and that it doesn't count.
     async fn is_sealed_without_its_wallet(&self) {
         let bus = &self.cluster.bus;
         let seal =

@@ -473,7 +473,8 @@ fn node_with_used_nonce(request: &Value) -> Value {
     }
 }
 
-/// Its rejection proves nothing, so nobody is advised to abandon the payment until the node has all blocks again.
+/// Its rejection proves nothing, so no user is advised to cancel the payment until the node has all
+/// blocks again.
 #[test]
 fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
     simulate(async {

@@ -25,9 +25,9 @@ pub(crate) enum Append {
     Request {
         transfer: u8,
     },
-    /// Somebody proposes to abandon the first transfer.
+    /// A user proposes to cancel the first transfer.
     ProposeCancellation,
-    /// Somebody proposes to lift the freeze.
+    /// A user proposes to lift the freeze.
     ProposeLifting,
     /// A user votes on a proposal. The numbers differ if the server records a signature for another proposal than the
     /// one that the user has read and signed.
@@ -238,7 +238,7 @@ fn authorize(state: &State, transfer: u8, tx: TxId, utxos: Set, signers: Set) ->
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
-/// The last signed attempt that cancels the payment, or that pays somebody if not `cancels`.
+/// The last signed attempt that cancels the payment, or that makes a payment if not `cancels`.
 fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, Txid)> {
     let attempts = state.transfers.get(&cast::transfer(transfer))?.attempts()?;
     let mut last = None;

@@ -108,7 +108,7 @@ pub(crate) const CANCEL_ON_CHAIN: u8 = 8;
 pub(crate) const LIFT: u8 = 9;
 
 /// This user's vote on the proposal `signed_for`, recorded for the proposal `recorded_for`. They differ if
-/// somebody reuses a signature. Returns `None` if there is no such proposal yet.
+/// an attacker reuses a signature. Returns `None` if there is no such proposal yet.
 pub(crate) fn vote(
     state: &State,
     signed_for: u8,

@@ -139,7 +139,7 @@ impl Reading {
         let open = life.end.is_none() && !self.frozen;
         // After its abandonment is approved, the payment must not be signed.
         open && if cancels {
-            // A cancellation pays nobody, so it needs an approval only if the payment is signed.
+            // A cancellation has no payee, so it needs an approval only if the payment is signed.
             !life.paid || self.cancellation_proposal.stands(cast::CANCEL_ON_CHAIN, tick, again)
         } else {
             !life.canceled_on_chain

@@ -156,7 +156,7 @@ async fn an_address_that_signers_would_refuse_is_not_committed() {
     assert_replays(&bus).await;
 }
 
-/// Otherwise it would wait for itself forever, and everybody else for it.
+/// Otherwise it would wait for itself forever, and block every other caller.
 #[tokio::test]
 async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
     let (bus, wallet) = funded(memory(), 1000).await;

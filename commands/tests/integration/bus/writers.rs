@@ -1,5 +1,5 @@
 //! Simultaneous requests, too many requests, and a second writer on the same log. The bus computes its state from its
-//! own decisions, so it must stop once somebody else has appended an entry.
+//! own decisions, so it must stop once another writer has appended an entry.
 
 use super::*;
 use futures::future::join_all;

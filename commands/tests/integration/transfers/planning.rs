@@ -257,8 +257,8 @@ async fn a_payment_that_needs_too_many_utxos_says_so() {
     assert!(matches!(error, PlanError::TooLarge(_)), "{error:?}");
 }
 
-/// If the server has reported a cancellation falsely, this payment is then invalid, and nobody is paid twice.
-/// If necessary, the plan waits for what the cancellations return.
+/// If the server has reported a cancellation falsely, this payment is then invalid, and the
+/// recipient isn't paid twice. If necessary, the plan waits for what the cancellations return.
 #[tokio::test]
 async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let bus = initialized_bus().await;

@@ -1,6 +1,7 @@
-//! After signers failed, `next_attempt` decides whether the same ones are asked again, others, or nobody. These tests
-//! try every set of participants that refused, can't be reached or failed. They do so for a key with shares, for one in a
-//! single HSM, and for a pool, in which each participant has the whole key.
+//! After signers failed, `next_attempt` decides whether the same ones are asked again, others, or
+//! none. These tests try every set of participants that refused, can't be reached or failed. They
+//! do so for a key with shares, for one in a single HSM, and for a pool, in which each participant
+//! has the whole key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_commands::signers::SignerSelection;

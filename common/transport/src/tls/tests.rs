@@ -104,7 +104,7 @@ fn counterparty_vasps_may_use_x25519_alone() {
 
 #[test]
 fn only_the_holder_of_the_pinned_key_is_accepted() {
-    // Anybody can show the pinned public key, but not sign the handshake with it.
+    // An attacker can present the pinned public key, but not sign the handshake with it.
     let attacker_of = |victim: u8| {
         let public_key = key(victim).for_rustls().cert.clone();
         Arc::new(CertifiedKey::new(public_key, Arc::new(key(STRANGER))))

@@ -1,4 +1,4 @@
-//! Hidden totals: how everybody checks them, and what a dishonest institution can't publish.
+//! Hidden totals: how they are publicly verified, and what a dishonest institution can't publish.
 //!
 //! `tests/golden/make_commitments.py` created the golden file from docs/audit/reserves.md, without code of this crate.
 

@@ -343,7 +343,7 @@ impl CustodyStory {
             }
             WalletEvent::AccountNoncesSkipped(skipped) => format!(
                 "Transactions that this log doesn't contain used the account nonces of wallet {id} \
-                 below {}. A quorum confirmed it: somebody else has the key.",
+                 below {}. A quorum confirmed it: the key is compromised.",
                 skipped.next
             ),
             _ => return None,

@@ -219,12 +219,12 @@ fn print_explanation(explanation: &Explanation) {
         "Every line below is in the log of {origin}. Before this page was written, the whole log was \
          verified: every signature, quorum and rule, as of its time. A number in brackets is an \
          entry's position. Its time and command follow, and below what happened. Its receipt \
-         (`/api/v1/receipts/<number>`) proves the entry to anybody, without this program. Times are \
+         (`/api/v1/receipts/<number>`) proves the entry to anyone, without this program. Times are \
          from the server's clock. Users are known by id, because the log contains no names.\n\n\
          Approvals have the approvers' own signatures, transactions those of the wallet's key, and \
          shares those of their signers. Nothing can prove that a signer destroyed an old share. Only \
          the server says who requested something, when, and what happened on the blockchain. This \
-         program doesn't ask a blockchain, but anybody can look up a transaction."
+         program doesn't query a blockchain, but anyone can look up a transaction."
     ));
     for chapter in chapters {
         print_line(&format!("\n## {}\n", chapter.title));

@@ -182,7 +182,7 @@ impl PaymentNarrator<'_> {
             ));
         }
         let allowed = decision.allowed().ok();
-        lines.push(allowed.map_or_else(|| "So nobody was asked.".into(), needed));
+        lines.push(allowed.map_or_else(|| "So no approval was requested.".into(), needed));
         if allowed.is_some() && decision.delay_s > 0 {
             lines.push(format!("After the approval it waits {} s.", decision.delay_s));
         }
@@ -250,7 +250,7 @@ impl PaymentNarrator<'_> {
         Some(format!("Signers see transaction {id}."))
     }
 
-    /// Describes an attempt that pays nobody: a cancellation, or a child that pays a higher fee.
+    /// Describes an attempt that makes no payment: a cancellation or a CPFP child.
     fn return_to_wallet(&self, authorized: &ReturnAuthorized) -> String {
         let purpose = match authorized.returns {
             ReturnPurpose::Cancellation => "cancels the payment".to_owned(),

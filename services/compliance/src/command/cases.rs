@@ -39,7 +39,7 @@ pub(super) enum CaseCommand {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Check that nobody has altered the access log, which says who read personal data.
+    /// Check that the access log, which records who read personal data, is unaltered.
     CheckAccessLog,
 }
 

@@ -28,9 +28,9 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(super) enum DataCommand {
-    /// Store a record about somebody. Prints its commitment, which the log may have.
+    /// Store a record about a data subject. Prints its commitment, which the log may have.
     Add(Add),
-    /// Show which entries of sanctions lists have names like somebody's.
+    /// Show which entries of sanctions lists have names like a data subject's.
     Names {
         /// The person or company.
         subject: SubjectId,
@@ -38,7 +38,7 @@ pub(super) enum DataCommand {
         #[arg(long)]
         user: UserId,
     },
-    /// Write all that is kept about somebody to a new directory, for that person.
+    /// Write all that is kept about a data subject to a new directory, for that person.
     Export {
         /// The person or company. A client's id is the one in the log.
         subject: SubjectId,
@@ -49,7 +49,7 @@ pub(super) enum DataCommand {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Erase somebody's data at their request, except what a law demands to keep.
+    /// Erase a data subject's data at their request, except what a law requires you to retain.
     Erase {
         /// The person or company.
         subject: SubjectId,
@@ -57,7 +57,7 @@ pub(super) enum DataCommand {
         #[arg(long, default_value = "AMLR 77", value_parser = parse_label)]
         law: Label,
     },
-    /// Sign an order to keep data for longer, or to give records to somebody. Prints what you sign.
+    /// Sign an order to keep data for longer, or to disclose records. Prints what you sign.
     Sign(Sign),
     /// Carry out an order that the quorum for compliance has signed.
     CarryOut(CarryOut),
@@ -72,7 +72,7 @@ pub(super) enum DataCommand {
 pub(super) struct Add {
     /// The client. Data is kept until some years after the client leaves.
     client: ClientId,
-    /// Somebody else around the client, such as an owner. Default: the client.
+    /// A party related to the client, such as an owner. Default: the client.
     #[arg(long)]
     subject: Option<SubjectId>,
     /// Why it is kept: `identity`, `travel-rule`, `contact` or `reserves`.
@@ -107,7 +107,7 @@ pub(super) struct CarryOut {
     /// The signature files.
     #[arg(long = "signature", required = true, num_args = 1..)]
     signatures: Vec<PathBuf>,
-    /// The directory for records that are given to somebody.
+    /// The directory for records that are disclosed.
     #[arg(long)]
     out: PathBuf,
 }
@@ -169,7 +169,7 @@ impl Add {
 }
 
 /// Prints the entries of sanctions lists with names like the subject's. Leaves out those of which officers have said
-/// that they are somebody else.
+/// that they are false positives.
 fn names(
     config: &Config,
     subject: SubjectId,
@@ -243,7 +243,7 @@ impl CarryOut {
 }
 
 /// Reads a restored backup with the keys of this server. If all of it is readable, the server needn't keep the keys
-/// that only older backups need. Without them, nobody can read there what was erased since.
+/// that only older backups need. Without them, data erased since can't be read from those backups.
 fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Result<()> {
     ensure!(
         *backup != config.private()?,

@@ -44,7 +44,8 @@ pub(super) enum TravelCommand {
         #[arg(long)]
         asset: Asset,
     },
-    /// Print the travel address for payments to a client's address here. The client gives it to whoever pays.
+    /// Print the travel address for payments to a client's address here. The client gives it to the
+    /// payer.
     Address(ClientAddress),
     /// Print the link to a page for a contact at an institution that takes no messages.
     Link {

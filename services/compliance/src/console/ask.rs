@@ -14,7 +14,7 @@ use strongroom_domain::{SubjectId, TransferId};
 use super::Site;
 use crate::travel::Question;
 
-/// The longest name with which somebody can respond.
+/// The longest name with which a contact can respond.
 const MAX_NAME_BYTES: usize = 1_000;
 
 #[derive(Template)]

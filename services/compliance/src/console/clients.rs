@@ -42,7 +42,7 @@ pub(super) async fn find(officer: Officer, Query(query): Query<FindQuery>) -> Re
 #[template(path = "client-data.html")]
 struct ClientData {
     id: SubjectId,
-    /// `None`: somebody around a client.
+    /// `None`: a party related to a client.
     status: Option<String>,
     people: Vec<Person>,
     /// Owners, payees and others whose data is kept as long as the client's.

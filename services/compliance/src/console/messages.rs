@@ -1,4 +1,4 @@
-//! `/messages`: what counterparty VASPs ask, and nobody has responded.
+//! `/messages`: inquiries from counterparty VASPs that await a response.
 
 use askama::Template;
 use axum::Json;

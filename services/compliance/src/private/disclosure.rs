@@ -19,7 +19,7 @@ pub struct Recipient<'a> {
     pub is_secret: bool,
 }
 
-/// These records would show clients that somebody investigates them.
+/// These records would show clients that they are under investigation.
 const HIDDEN: [Kind; 2] = [Kind::Hold, Kind::Reason];
 
 impl Store {

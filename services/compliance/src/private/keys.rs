@@ -83,7 +83,8 @@ impl TableKey {
     }
 }
 
-/// The keys of one subject. There is always one for each purpose, so that nobody sees in the database whether there is
+/// The keys of one subject. There is always one for each purpose, so that the database doesn't
+/// reveal whether there is
 /// a case.
 pub(super) struct SubjectKeys {
     /// The time to keep the data is counted from when this client left.
@@ -140,7 +141,8 @@ impl SubjectKeys {
         self.keys.get(&purpose).ok_or_else(missing)
     }
 
-    /// Replaces the key for a purpose with a new random one, so that nobody can read what the old one encrypted.
+    /// Replaces the key for a purpose with a new random one, so that what the old one encrypted
+    /// becomes unreadable.
     pub(super) fn replace(&mut self, purpose: Purpose, now: Timestamp) {
         self.keys.insert(purpose, PurposeKey::new(now));
     }

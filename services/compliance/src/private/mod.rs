@@ -1,6 +1,6 @@
 //! Personal data. Each subject has a key for each purpose, and erasing destroys it. A backup from before still has that
 //! key, but encrypted by a table key, and that by a wrapping key in a token or Vault. Both are replaced weekly. Once
-//! the old wrapping key is destroyed, nobody can open the backup.
+//! the old wrapping key is destroyed, the backup can't be decrypted.
 //!
 //! Records are filed under *topics*, such as a payment, so that a few can be read without all others of their subject.
 //!
@@ -348,7 +348,8 @@ impl Inner {
         while let Some((subject, purpose, at)) = self.pending_erasures.last().copied() {
             self.erase(subject, purpose, at)?;
             if purpose == Purpose::Identity {
-                // The log never says that a case was erased, because nobody may learn that there was one.
+                // The log never records that a case was erased, because its readers must not learn
+                // that there was one.
                 self.erase(subject, Purpose::Case, at)?;
             }
             self.pending_erasures.pop();
@@ -356,7 +357,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Erases a subject's data for a purpose. A crash in between leaves records that nobody can decrypt, or that the
+    /// Erases a subject's data for a purpose. A crash in between leaves records that can't be
+    /// decrypted, or that the
     /// next attempt finds.
     fn erase(
         &mut self,
@@ -377,7 +379,8 @@ impl Inner {
         let sealed = keys.seal(&name, self.newest_key()?)?;
         self.swap(vec![Swap { key: name, from: Some(row), to: Some(sealed) }])?;
         // Another process may have added a record meanwhile. If this step fails, no later attempt finds that record,
-        // because its key is gone. Nobody can decrypt it, but the row of its commitment still names the subject.
+        // because its key is gone. It can't be decrypted, but the row of its commitment still names
+        // the subject.
         self.delete_records(&directory)
     }
 
@@ -425,7 +428,7 @@ impl Inner {
         let Some(value) = value else { return Ok(None) };
         let text = std::str::from_utf8(&value).ok().and_then(|text| text.split_once('/'));
         let ids = text.and_then(|(subject, topic)| subject.parse().ok().zip(topic.parse().ok()));
-        ids.map(Some).ok_or_else(|| StoreError::Corrupt("a record of nobody".to_owned()))
+        ids.map(Some).ok_or_else(|| StoreError::Corrupt("a record without a valid subject and topic".to_owned()))
     }
 
     /// The changes that move a record to another topic. Empty if it is there already, or was erased.

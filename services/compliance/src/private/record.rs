@@ -8,10 +8,11 @@ use strongroom_domain::{Digest, SubjectId, Timestamp, UserId, subjects::Purpose}
 use strongroom_eventlog::record_commitment;
 use strongroom_secrets::Secret;
 
-/// So many random bytes begin a record, so that nobody can test a guess against the commitment.
+/// So many random bytes begin a record, so that an attacker can't test a guess against the
+/// commitment.
 const RANDOM_BYTES: usize = 64;
 
-/// Somebody's data. The content's form depends on the kind.
+/// A data subject's data. The content's form depends on the kind.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
     pub head: RecordHead,

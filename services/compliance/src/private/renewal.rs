@@ -11,7 +11,7 @@
 //! Each key encrypts those below it. An example: the keys of 1 March are in use, and a subject is erased on 3 March.
 //! The backup of 2 March still has the subject's key. On 8 March new keys replace those of 1 March, so that only
 //! backups need the old wrapping key. It is destroyed once users have tested a backup under the keys of 8 March, or
-//! else on 30 March. From then on nobody can open the backup of 2 March.
+//! else on 30 March. From then on the backup of 2 March can't be decrypted.
 //!
 //! [`Store::renew`] adds new keys. [`Store::rewrap`] then encrypts each subject's keys again, and [`Store::forget_old`]
 //! removes the old table key. After a crash the next call goes on. Old wrapping keys are destroyed later

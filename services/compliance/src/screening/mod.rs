@@ -57,13 +57,14 @@ impl Question {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ScreeningQuery {
-    /// Somebody else's address, which pays or is paid.
+    /// An external address, which pays or is paid.
     Address { network: Network, address: Address },
     /// A payment to an address of ours. `place` begins with its transaction.
     Deposit { network: Network, place: String, to: Address },
     Name {
         person: Person,
-        /// Entries of sanctions lists that are similar, but somebody else, as officers found. Services outside don't
+        /// Entries of sanctions lists that are similar, but false positives, as officers found.
+        /// Services outside don't
         /// get them.
         #[serde(skip)]
         cleared_entries: BTreeSet<String>,

@@ -47,7 +47,7 @@ pub(crate) struct Config {
     /// The database for personal data: a file, or postgres://user@host/database. Default: `private.db` in `data`.
     pub(super) private: Option<String>,
     /// What encrypts personal data. The program creates and destroys keys whose names begin with the one here.
-    /// Default: this server's passphrase, which nobody can destroy.
+    /// Default: this server's passphrase, which can't be destroyed.
     pub(super) sealing: Option<Sealing>,
     /// The PKCS#11 token, if `sealing` names a key in one.
     pub(super) hsm: Option<HsmConfig>,
@@ -145,7 +145,8 @@ impl Config {
         Ok(read_copy(&self.directory()?, self.genesis)?)
     }
 
-    /// As [`Self::log_copy`], for somebody who wants to read personal data. They need the role compliance, as on the
+    /// As [`Self::log_copy`], for a user who wants to read personal data. They need the role
+    /// compliance, as on the
     /// pages.
     pub(crate) fn log_for(&self, user: UserId) -> Result<VerifiedLog> {
         let log_copy = self.log_copy()?;

@@ -1,5 +1,6 @@
 //! Takes messages of counterparty VASPs (Travel Rule Protocol, TRP). The key of its TLS certificate says which
-//! institution sends one. Whoever isn't admitted learns nothing about our clients: every path gets the same response
+//! institution sends one. A caller that isn't admitted learns nothing about our clients: every path
+//! gets the same response
 //! after the same time.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -100,7 +101,8 @@ impl TravelServer {
         else {
             return StatusCode::UNAUTHORIZED.into_response();
         };
-        // Anybody can create keys, so only admitted institutions are counted by theirs, and others by their IP address.
+        // Any caller can create keys, so only admitted institutions are counted by theirs, and
+        // others by their IP address.
         let counted = if self.service.counterparty(tls_key).is_some() {
             self.rates.message(tls_key)
         } else {
@@ -160,7 +162,7 @@ impl TravelServer {
 mod tests {
     use super::*;
 
-    /// By Tokio's clock, which stands still while anybody computes.
+    /// By Tokio's clock, which stands still while any task is running.
     #[tokio::test(start_paused = true)]
     async fn every_response_takes_the_same_time() {
         let after = RESPONSE_TIME.as_millis();

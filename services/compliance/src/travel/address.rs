@@ -1,4 +1,5 @@
-//! Travel addresses, by which counterparty VASPs send messages, and the ids of mailboxes in them. Nobody can guess
+//! Travel addresses, by which counterparty VASPs send messages, and the ids of mailboxes in them.
+//! Outsiders can't guess
 //! these ids.
 
 use hmac::{Hmac, Mac as _};
@@ -71,7 +72,8 @@ impl std::str::FromStr for TravelAddress {
 /// from a secret.
 pub struct Ids(Secret);
 
-/// The file with the secret. Whoever restores the server needs it, because clients have passed addresses on.
+/// The file with the secret. It is needed to restore the server, because clients have passed
+/// addresses on.
 const SECRET_FILE: &str = "mailbox-secret";
 const SECRET_BYTES: usize = 32;
 
@@ -129,7 +131,7 @@ impl Ids {
         self.derive(&["cases", &user.to_string()])
     }
 
-    /// Chooses one of `one_in` payments at random. Nobody else can foresee which.
+    /// Chooses one of `one_in` payments at random. The choice is unpredictable without the secret.
     pub(crate) fn is_sampled(&self, one_in: u32, about: &ScreeningSubject) -> bool {
         let number = self.derive(&["sample", &about.to_string()]).0.as_u128();
         // The version is in the middle, so the last bits are random.
@@ -137,7 +139,8 @@ impl Ids {
     }
 }
 
-/// Whether the id can be one of [`Ids`], which are UUIDs of version 8. Clients' ids aren't, so nobody can leave
+/// Whether the id can be one of [`Ids`], which are UUIDs of version 8. Clients' ids aren't, so a
+/// caller can't leave
 /// messages in a client's own data.
 pub(crate) fn is_mailbox(subject: SubjectId) -> bool {
     subject.0.get_version_num() == 8

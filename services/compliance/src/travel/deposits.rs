@@ -92,7 +92,8 @@ impl TravelRuleService {
         Ok(next)
     }
 
-    /// The verdict if nobody has said who sends the deposit: the client must, and after some days humans decide.
+    /// The verdict if the deposit's originator is unknown: the client must declare it, and after
+    /// some days humans decide.
     fn without_origin(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> ScreeningVerdict {
         let newest = self.newest(about, check);
         let waits_for_human = ScreeningVerdict::Waiting(Party::Human);

@@ -1,4 +1,5 @@
-//! Takes messages of counterparty VASPs. Whoever asks learns nothing about our clients: the response is the same for
+//! Takes messages of counterparty VASPs. The caller learns nothing about our clients: the response
+//! is the same for
 //! every path, known or not.
 
 use super::{
@@ -51,7 +52,8 @@ fn read_path(path: &str) -> Option<(SubjectId, &str)> {
 }
 
 impl TravelRuleService {
-    /// Takes a message from whoever has this TLS key. Also returns what the job should look at now.
+    /// Takes a message from the peer with this TLS key. Also returns what the job should look at
+    /// now.
     pub async fn take(
         &self,
         tls_key: Digest,
@@ -150,7 +152,8 @@ impl TravelRuleService {
     }
 
     /// Forgets that the mailbox has open inquiries, unless a message has arrived that isn't in `earlier_messages`. A
-    /// new inquiry would otherwise wait until somebody asks again, because nothing would look at it.
+    /// new inquiry would otherwise wait until the next one arrives, because nothing would look at
+    /// it.
     async fn forget_inquiries(
         &self,
         mailbox: SubjectId,
@@ -168,7 +171,8 @@ impl TravelRuleService {
         Ok(Next::Done)
     }
 
-    /// Whether an inquiry names our client as the one who is paid, and nobody like a listed person as the payer.
+    /// Whether an inquiry names our client as the one who is paid, and no payer who resembles a
+    /// listed person.
     async fn pays_our_client(
         &self,
         client: ClientId,

@@ -127,7 +127,7 @@ pub struct Received {
     pub body: Value,
 }
 
-/// Somebody whom a client pays.
+/// A beneficiary whom a client pays.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Payee {
@@ -143,7 +143,7 @@ pub struct Payee {
 pub enum Holder {
     /// The client, who must prove it.
     Client,
-    /// The payee, who is somebody else.
+    /// The payee, who is a third party.
     Payee,
     /// An institution that takes messages at this travel address.
     Institution(String),
@@ -200,7 +200,8 @@ impl TravelRuleService {
         self.custody.now()
     }
 
-    /// Sends a message to an admitted institution, at its own host. Otherwise it could have this server call anybody.
+    /// Sends a message to an admitted institution, at its own host. Otherwise it could have this
+    /// server call any host.
     async fn send(
         &self,
         tls_key: Digest,
@@ -264,7 +265,8 @@ impl TravelRuleService {
         Ok(Next::Continue)
     }
 
-    /// The policy's verdict if nobody has responded since `asked_at`. `None` until its number of working days is over.
+    /// The policy's verdict if no response has arrived since `asked_at`. `None` until its number of
+    /// working days is over.
     fn overdue_verdict(
         &self,
         asked_at: Option<Timestamp>,
@@ -286,7 +288,8 @@ impl TravelRuleService {
     }
 }
 
-/// The topic of messages about a transfer, a deposit or an inquiry, so that nobody has to read all that was ever said
+/// The topic of messages about a transfer, a deposit or an inquiry, so that a lookup needn't read
+/// every message
 /// about an address. An inquiry and what belongs to it are general until its deposit arrives.
 fn topic(private_store: &Store, about: &str) -> Result<Uuid, StoreError> {
     if let Ok(id) = about.parse() {

@@ -48,7 +48,7 @@ pub struct Question {
     pub amount: String,
     pub address: Address,
     pub network: Network,
-    /// Whether humans have agreed. `None` if nobody has responded.
+    /// Whether humans have agreed. `None` if there is no response yet.
     pub response: Option<bool>,
 }
 
@@ -94,8 +94,8 @@ impl PayeeRequest {
         };
         match person.filter(|person| !person.names.is_empty()) {
             Some(person) => Ok(Payee { network, address, person, holder }),
-            None if own => refuse("nobody has stored who the client is: do that first"),
-            None => refuse("whoever is paid needs a name"),
+            None if own => refuse("the client's identity isn't stored: store it first"),
+            None => refuse("the payee needs a name"),
         }
     }
 }
@@ -117,7 +117,7 @@ impl ComplianceStore {
         self.add_about_payee((client, network, &address), &Message::Payee(payee))
     }
 
-    /// The legal name of whoever is behind an address that a client pays, if anybody has said so.
+    /// The legal name of the owner of an address that a client pays, if it was declared.
     pub(crate) fn payee_name(&self, paid: Paid<'_>) -> Result<Option<String>, StoreError> {
         let messages = self.messages_about(self.mailbox(paid), "")?;
         Ok(payee(&messages).and_then(|(_, named)| named.person.names.first().cloned()))
@@ -192,7 +192,8 @@ impl ComplianceStore {
         Ok(amount)
     }
 
-    /// Returns the travel address for payments to an address of ours. The client gives it to whoever pays.
+    /// Returns the travel address for payments to an address of ours. The client gives it to the
+    /// payer.
     pub fn travel_address(
         &self,
         (client, network, address): Paid<'_>,
@@ -206,7 +207,7 @@ impl ComplianceStore {
         Ok(TravelAddress { host: host.to_owned(), path: format!("/{mailbox}") })
     }
 
-    /// The inquiries of counterparty VASPs that nobody has responded to.
+    /// The inquiries of counterparty VASPs that await a response.
     pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
         for task in self.tray(TASKS).items()? {
@@ -237,7 +238,8 @@ impl ComplianceStore {
         self.add_message(client, mailbox, &Message::Responded { about, approve, reason })
     }
 
-    /// What a contact at an institution without the protocol reads about a transfer. `None`: nobody asks them.
+    /// What a contact at an institution without the protocol reads about a transfer. `None`: there
+    /// is no question for them.
     pub fn contact_question(
         &self,
         log: &VerifiedLog,
@@ -280,7 +282,7 @@ impl ComplianceStore {
         let mailbox = self.mailbox((payment.client, payment.network, &payment.address));
         match self.contact_question(log, mailbox, transfer)? {
             Some(_) => Ok(format!("/ask/{mailbox}/{transfer}")),
-            None => refuse("whoever is paid there isn't at an institution that responds by a link"),
+            None => refuse("the payee at that address isn't at an institution that responds by a link"),
         }
     }
 }

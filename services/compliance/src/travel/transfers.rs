@@ -1,4 +1,5 @@
-//! Transfers. Before users approve one, the institution of whoever is paid must agree, or the client must prove that
+//! Transfers. Before users approve one, the payee's institution must agree, or the client must
+//! prove that
 //! the address is their own. Afterwards that institution learns which transaction pays.
 
 use super::{
@@ -237,7 +238,7 @@ impl TravelRuleService {
                 .await;
         }
         match &payee.holder {
-            // No counterparty VASP is involved, so nobody else must know.
+            // No counterparty VASP is involved, so no message is sent.
             Holder::Client | Holder::Payee => {
                 self.record_transfer_verdict(id, ScreeningVerdict::Clear, record).await
             }
@@ -286,7 +287,7 @@ impl TravelRuleService {
         let network = payment.network;
         for (response, trp_message) in messages_from(messages, counterparty.tls_key, &about) {
             let verdict = match trp_message {
-                // Only this address was agreed. Another one could be anybody's.
+                // Only this address was agreed. Another one could belong to anyone.
                 TrpMessage::Approved { address, .. } => {
                     let is_right =
                         parse_address(network, &address).ok().as_ref() == Some(&payment.address);
@@ -318,12 +319,12 @@ impl TravelRuleService {
         let (known_as, _) =
             self.store.run(move |store| people(&store.private, client.into())).await?;
         let incomplete = |reason: String| {
-            let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
+            let action = "complete the data of the client or of the payee: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
             Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
         };
         let Some(person) = known_as.into_iter().next() else {
-            return incomplete(format!("nobody has stored who client {client} is"));
+            return incomplete(format!("the identity of client {client} isn't stored"));
         };
         let originator = PaymentParty { person, client: Some(client.into()), account: None };
         let account = Some(payment.address.to_string());
@@ -463,7 +464,8 @@ impl TravelRuleService {
     }
 
     /// Returns the TLS key of the institution that agreed to a transfer, and the URL where it wants to know what becomes
-    /// of it. Anybody who knows the mailbox can send an approval, so only that of the payee's institution counts.
+    /// of it. Any caller that knows the mailbox can send an approval, so only that of the payee's
+    /// institution counts.
     fn agreement(&self, messages: &[StoredMessage], about: &str) -> Option<(Digest, String)> {
         messages.iter().enumerate().find_map(|(index, (_, at, message))| {
             let Message::Received(received) = message else { return None };

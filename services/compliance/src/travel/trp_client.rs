@@ -48,7 +48,7 @@ impl TrpClient {
         key_of(&self.certificate)
     }
 
-    /// The TLS settings for taking messages from anybody with a certificate.
+    /// The TLS settings for taking messages from any peer with a certificate.
     pub fn listening(&self) -> Result<Arc<ServerConfig>, rustls::Error> {
         let accept = Arc::new(|certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate).is_some()
@@ -56,7 +56,8 @@ impl TrpClient {
         listening_with_certificate(self.certificate.clone(), self.key.clone_key(), accept)
     }
 
-    /// Sends a message to whoever has this TLS key. Repeating it with the same `request` is harmless.
+    /// Sends a message to the peer with this TLS key. Repeating it with the same `request` is
+    /// harmless.
     pub async fn send(
         &self,
         tls_key: Digest,

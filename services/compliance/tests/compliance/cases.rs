@@ -1,6 +1,7 @@
-//! Stopping a payment because of a suspicion, of which nobody else may learn. So it looks like one of the *sample*, the
-//! payments without a finding that officers decide about anyway. Everything that the custody server knows is in its
-//! log, so whoever can't tell from the log can't tell from the API, its pages or its webhooks either.
+//! Stopping a payment because of a suspicion, which only compliance officers may know about. So it
+//! looks like one of the *sample*, the payments without a finding that compliance officers review
+//! anyway. Everything that the custody server knows is in its log, so a user who can't tell from
+//! the log can't tell from the API, the console or the webhooks either.
 
 use crate::{travel::signed, vasp::VaspServers};
 use strongroom_chains_testkit::{
@@ -97,7 +98,7 @@ async fn the_whole_log_is_read_before_personal_data_is_used() {
     assert_eq!(vasp.custody.read(|state| state.head.position), newest);
 }
 
-/// Nobody else can decide what becomes of it.
+/// Only compliance officers can decide what becomes of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn officers_see_a_deposit_that_a_check_refuses() {
     let vasp =

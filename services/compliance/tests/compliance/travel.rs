@@ -48,7 +48,7 @@ async fn travel_address(vasp: &VaspServers) -> String {
     vasp.store().travel_address(own_address, &vasp.known_as.host.to_string()).unwrap().to_string()
 }
 
-/// An address of nobody here.
+/// An address that belongs to no party in these tests.
 fn stranger() -> Address {
     "0x0000000000000000000000000000000000000011".parse().unwrap()
 }
@@ -260,7 +260,8 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     let second = vasp.receive(&transaction, HALF, &stranger()).await;
     vasp.work().await;
     assert_eq!(verdict(&second), Some(ScreeningVerdict::Waiting(Party::Human)));
-    // Nobody agrees to a payment to somebody else, but the VASP's officers decide.
+    // A payment to a different beneficiary isn't approved automatically: compliance officers
+    // decide.
     let say = inquiry(&peer, "Miller", 1.0);
     peer.send(&to, &say);
     vasp.work().await;
@@ -442,7 +443,7 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     assert!(is_proven());
 }
 
-/// Otherwise the client's data is erased, and nobody looks at the payee again.
+/// Otherwise the client's data is erased, and the payee is never screened again.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
     let vasp = vasp().await;
@@ -465,7 +466,7 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
     assert!(!has(payee, Purpose::TravelRule) && !has(CLIENT.into(), Purpose::Identity));
 }
 
-/// Nobody would erase them.
+/// They would never be erased.
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_about_an_erased_client_are_not_stored() {
     let vasp = vasp().await;

@@ -365,7 +365,7 @@ impl VaspServers {
     }
 
     pub(crate) fn access_log(&self) -> Vec<AccessLogEntry> {
-        // The access log belongs to nobody.
+        // The access log belongs to no client.
         let days = self.private.subjects_of(ClientId(Uuid::nil())).unwrap();
         let records =
             days.into_iter().flat_map(|day| self.private.records(day, Purpose::Case).unwrap());
@@ -482,7 +482,7 @@ impl VaspServers {
         })
     }
 
-    /// What its compliance officers see of inquiries that nobody has responded to: who asks, if they know.
+    /// What its compliance officers see of unanswered inquiries: the requesting VASP, if known.
     pub(crate) async fn asked_by(&self) -> Vec<Option<Label>> {
         self.catch_up().await;
         let open = self.store().inquiries(&self.custody.log()).unwrap();

@@ -1,5 +1,5 @@
 //! What is erased is gone, also from backups. They still have the erased data, but its keys are encrypted by a wrapping
-//! key in the token. Once that is destroyed, nobody can open the backup.
+//! key in the HSM. Once that is destroyed, the backup can't be decrypted.
 
 use crate::{Token, add, back_up, client, day, names, open, person, renew, subject};
 use std::{fs, path::Path};
@@ -205,7 +205,7 @@ fn a_subject_gets_all_data_except_cases() {
     assert_eq!(disclosure.1.read::<Disclosure>().unwrap().record, record);
 }
 
-/// Somebody who reads the database sees the same rows, whatever is known about a subject.
+/// An attacker who reads the database sees the same rows, whatever is known about a subject.
 #[test]
 fn the_database_does_not_show_whether_there_is_a_case() {
     let home = tempfile::tempdir().unwrap();

@@ -278,7 +278,7 @@ impl BalancesMemory {
                     before.filter(|before| !matches!(before.status, GapStatus::New(_)))
                 }
                 (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
-                    // Missing money keeps its alert until somebody has explained it.
+                    // A shortfall keeps its alert until a user has explained it.
                     let is_unexplained = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.lacks(wallet, asset));
                     let is_recorded = !is_unexplained && !state.reconciliation.is_news(balance);
                     Some(SeenGap::updated(before, gap, is_recorded))

@@ -37,7 +37,8 @@ impl Observer {
         else {
             return Ok(Next::Done);
         };
-        // The server can tighten the policy without anybody's signature, and only final blocks are compared.
+        // The server can tighten the policy without any user's signature, and only final blocks are
+        // compared.
         if chain.network.seconds_for(confirmations.into()).unwrap_or(confirmations.into())
             > MAX_FINALITY_S
         {
@@ -70,7 +71,7 @@ impl Observer {
     }
 
     /// Returns the deposits in a final block that the log lacks, or doesn't call final. It rightly lacks those that the
-    /// rules refuse, such as internal transfers and tokens that nobody admitted.
+    /// rules refuse, such as internal transfers and unadmitted tokens.
     async fn unrecorded_deposits(
         &self,
         chain: &Chain,

@@ -190,7 +190,8 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     })
 }
 
-/// Whether a transaction that paid nobody has used the UTXOs, nonce or receipt that all attempts need, and is finalized.
+/// Whether a transaction that made no payment has used the UTXOs, nonce or receipt that all
+/// attempts need, and is finalized.
 async fn is_excluded(
     chain: &Chain,
     transfer: &OpenTransfer,
@@ -227,7 +228,8 @@ fn conflicts_with_all(transaction: &DecodedTx, attempts: &BTreeMap<u32, DecodedT
     payments.all(|payment| payment.takes.keys().any(|used| transaction.takes.contains_key(used)))
 }
 
-/// Whether a transaction in a block has made every payment of its transfer impossible, without paying anybody.
+/// Whether a transaction in a block has made every payment of its transfer impossible, without
+/// paying any payee.
 const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded: bool) -> bool {
     // A failed transaction uses up its nonce. On other networks it uses up nothing.
     match purpose {

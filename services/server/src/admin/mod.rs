@@ -120,7 +120,8 @@ impl Command {
 #[derive(Args)]
 struct StoreNames {
     /// A JSON file with a name for each user's id: {"0193…": "Anna Keller"}. A user keeps their e-mail address,
-    /// unless they have {"name": …, "email": …} there. Whoever isn't in the file loses both. Delete it afterwards.
+    /// unless they have {"name": …, "email": …} there. A user who isn't in the file loses both.
+    /// Delete it afterwards.
     file: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,

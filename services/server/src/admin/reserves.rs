@@ -40,7 +40,7 @@ use crate::{
     data_directory::{DataDirectory, OpenLogKeys},
 };
 
-/// The part of an exported proof that everybody may see.
+/// The part of an exported proof that may be published.
 const PUBLIC: &str = "public";
 /// What comes with every proof, to check it.
 const CHECKERS: [(&str, &str); 3] = [
@@ -65,7 +65,8 @@ pub(crate) struct ReservesExport {
     /// The proof's number. Default: the last one that is sealed.
     #[arg(long)]
     epoch: Option<u32>,
-    /// Also write the proof's secret to this file, for an auditor. Whoever has it and the files can tell which client
+    /// Also write the proof's secret to this file, for an auditor. Anyone who has it and the files
+    /// can tell which client
     /// is owed what.
     #[arg(long, value_name = "FILE")]
     secret: Option<PathBuf>,
@@ -144,8 +145,9 @@ impl ReservesExport {
         let epoch = self.find(&config)?;
         let secret = keys.epoch_secret(epoch.log, &epoch.log_key, epoch.facts.number);
         let secret = secret.map_err(not_written)?;
-        // Fails early if the server is away. If totals are hidden, the entry's first event has their commitments, and nobody
-        // may see the second, which is the seal. Otherwise the seal is the first event.
+        // Fails early if the server is away. If totals are hidden, the entry's first event has
+        // their commitments, and the second, which is the seal, must not be disclosed. Otherwise
+        // the seal is the first event.
         let receipt =
             wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
         let clients = write_directory(&self.directory, &epoch, &secret)?;

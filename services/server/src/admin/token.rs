@@ -165,7 +165,8 @@ pub(crate) fn read_governance(config: &Config) -> Result<Governance> {
     Ok(governance)
 }
 
-/// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The
+/// Creates a token, and gives its text to `write`. After a crash in between, the token is valid,
+/// but was never delivered. The
 /// list of tokens shows it.
 async fn hand_out(
     tokens: &ApiTokens,
@@ -175,7 +176,7 @@ async fn hand_out(
     let (text, id) = tokens.issue(grant, clock::now()).await?;
     let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
     if let Err(error) = write(line.as_bytes()) {
-        // Nobody has the token, so it must not stay valid.
+        // The token was never delivered, so it must not stay valid.
         tokens.revoke(id.as_str(), clock::now()).await?;
         return Err(error);
     }

@@ -1,4 +1,5 @@
-//! `strongroom approve --follow` with a compromised server. Such a server can request what nobody ordered, which Ian does
+//! `strongroom approve --follow` with a compromised server. Such a server can request a withdrawal
+//! that has no order, which Ian does
 //! here, and it can lie in its responses, which a proxy does. Ada is the auto-approver.
 
 use std::{

@@ -99,7 +99,7 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     issue(ian, "initiator", "c").unwrap();
     let mode = std::fs::metadata(path("c")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    // An existing file isn't overwritten, and no token is created that nobody gets.
+    // An existing file isn't overwritten, and no API token is created that can't be delivered.
     assert!(issue(ian, "initiator", "c").is_err());
     let listed = home.say_token("list", &[]).unwrap();
     let listed = listed.as_array().unwrap();

@@ -1,4 +1,5 @@
-//! The log is served as it is stored, so that anybody with access can check its hashes. It contains no token.
+//! The log is served as it is stored, so that any caller with access can check its hashes. It
+//! contains no token.
 
 use crate::home::ServerHome;
 use sha2::{Digest as _, Sha256};

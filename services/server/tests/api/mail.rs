@@ -242,7 +242,8 @@ async fn only_administrators_see_and_set_addresses_of_others() {
     for path in ["/contacts", "/users"] {
         assert!(!server.get(&home.token("eve"), path).await.body.to_string().contains("robert@"));
     }
-    // `strongroom-server names` keeps the address of somebody who has only a name in its file, and erases who isn't in it.
+    // `strongroom-server names` keeps the address of a user who has only a name in its file, and
+    // erases users who aren't in it.
     let file = home.path("names.json").display().to_string();
     let store = |users: Value| {
         std::fs::write(&file, users.to_string()).unwrap();

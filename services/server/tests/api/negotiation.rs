@@ -65,7 +65,7 @@ async fn long_responses_are_compressed_if_the_caller_allows_it() {
     let response = get(&server, &eve, path, &[("accept-encoding", "gzip")]).await;
     let compressed = response.bytes().await.unwrap();
     assert!(compressed.len() < plain.len());
-    // Somebody else's program must accept the checksum and the length.
+    // An independent implementation must accept the checksum and the length.
     std::fs::write(home.path("events.gz"), compressed).unwrap();
     let unpacked = Command::new("gzip").arg("-dc").arg(home.path("events.gz")).output().unwrap();
     assert!(unpacked.status.success());

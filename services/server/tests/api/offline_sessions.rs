@@ -92,7 +92,7 @@ async fn a_medium_begins_after_the_last_recorded_offline_session() {
         "{recorded:?}"
     );
     let end = server.get(&ian, "/log/head").await;
-    // Somebody scans the codes once more, in a browser.
+    // A user scans the codes once more, in a browser.
     let mut codes = AnimatedQr::new(Content::Ours, responses.to_string().as_bytes()).unwrap();
     let codes: Vec<_> = (0..9).map(|_| codes.next_text().unwrap()).collect();
     let other = json!({ "codes": ["https://example.com"] });
@@ -122,7 +122,7 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
             assert_eq!(alert["role"], "key-custodian");
             assert_eq!(alert["label"], "vault-1");
             let reason = alert["reason"].as_str().unwrap();
-            assert!(reason.starts_with("nobody has visited the signer"), "{reason}");
+            assert!(reason.starts_with("no offline session has tested"), "{reason}");
             server.stop().await;
             return;
         }

@@ -62,7 +62,7 @@ async fn users_are_named_beside_the_approval_message_until_erasure() {
         assert!(!String::from_utf8_lossy(&stored).contains("Charisse"), "it must be encrypted");
     }
 
-    assert!(store(json!({ cyd: "Cyd\u{202e}" })).is_err(), "nobody sees that character");
+    assert!(store(json!({ cyd: "Cyd\u{202e}" })).is_err(), "that character is invisible");
     assert!(read().await.contains("Charisse"), "a refused file changes nothing");
     store(json!({})).unwrap();
     let page = read().await;
@@ -229,7 +229,7 @@ async fn a_page_says_that_the_newest_entries_are_missing() {
     let read = async || server.raw("/security", Some(&home.token("eve"))).await.text();
     let notice = "The newest log entries aren’t shown yet";
     assert!(!read().await.contains(notice));
-    // Nobody else can write to the projections meanwhile, so they fall behind the log.
+    // No other connection can write to the projections meanwhile, so they fall behind the log.
     let projections = rusqlite::Connection::open(home.path("data/read.db")).unwrap();
     projections.execute_batch("BEGIN IMMEDIATE").unwrap();
     let label =

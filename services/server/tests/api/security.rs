@@ -20,7 +20,7 @@ async fn the_first_line_says_whether_withdrawals_work() {
     let server = home.serve().await;
     let eve = home.token("eve");
     let ian = home.token("ian");
-    // No signer runs, so nobody signs the log, and nobody can pay from the wallet.
+    // No signer runs, so no witness cosigns the log, and the wallet can't pay.
     let stops = server.get(&eve, "/interruptions").await.body;
     assert!(stops[0]["reason"].as_str().unwrap().contains("too few witnesses"), "{stops}");
     // What stops all withdrawals comes first, and then what stops only some.

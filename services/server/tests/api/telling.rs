@@ -10,7 +10,7 @@ pub(crate) const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 pub(crate) type Came = (HeaderMap, Value);
 
-/// Receives messages, and verifies them with somebody else's code.
+/// Receives messages, and verifies them with a third-party implementation.
 pub(crate) async fn receiver() -> (String, mpsc::UnboundedReceiver<Came>) {
     let (sender, came) = mpsc::unbounded_channel();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -182,7 +182,8 @@ async fn only_lightning_wallets_have_invoices_and_a_node() {
     server.stop().await;
 }
 
-/// A key names the signers whose share nobody could restore, and refuses a backup of another share.
+/// A key names the signers whose share could not be restored, and refuses a backup of another
+/// share.
 #[tokio::test]
 async fn a_key_says_whose_share_has_no_backup() {
     let home = ServerHome::new();

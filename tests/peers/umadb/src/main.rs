@@ -81,7 +81,7 @@ fn event(stream: &str) -> DcbEvent {
 }
 
 /// Appends one event after another, ten to each stream. Like an append to our log, each fails if
-/// somebody else has written to its stream.
+/// another writer has written to its stream.
 async fn writer(log: Log, until: Instant) -> Vec<Duration> {
     let mut taken = Vec::new();
     loop {

@@ -57,7 +57,7 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     assert_eq!(mine["key"], key.as_str());
     assertion_over(&strongroom, mine["position"].as_u64().unwrap(), &hash);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
-    browser.await_text("#closed", "nobody can vote on it any more");
+    browser.await_text("#closed", "voting is closed");
     browser.close(&[ONE_ALGORITHM]);
     strongroom.audit_and_stop();
 }

@@ -41,7 +41,7 @@ fn freeze_by_name(strongroom: &Deployment) {
     browser.take_clicks();
     browser.click_on("Freeze…");
     browser.click_on("One client");
-    // In a hurry, nobody types the whole name.
+    // A user in a hurry doesn't type the whole name.
     browser.fill("The client’s name", CLIENT.split(' ').next().unwrap());
     browser.click_on("Freeze");
     browser.await_text("dialog", &format!("Frozen: client {CLIENT}"));

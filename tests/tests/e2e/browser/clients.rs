@@ -1,4 +1,4 @@
-//! The daily work with clients, by somebody who knows only what the pages say.
+//! The daily work with clients, by a user who knows only what the console shows.
 
 use std::collections::BTreeSet;
 

@@ -56,7 +56,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     strongroom.audit_and_stop();
 }
 
-/// The receipts of a withdrawal, one of its entries, and a file that somebody has changed.
+/// The receipts of a withdrawal, one of its entries, and a tampered file.
 fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u64) {
     let desk = &strongroom.desk;
     let auditor = desk.auditor();

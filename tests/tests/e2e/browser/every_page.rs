@@ -1,4 +1,5 @@
-//! Every page, for somebody who may open all of them, with labels that try to be markup, many clients, long names
+//! Every page, for a user who may open all of them, with labels that try to be markup, many
+//! clients, long names
 //! and long amounts. With `STRONGROOM_PICTURES=DIRECTORY` the test saves a picture of each page there.
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! What all pages have in common: headers, layout and keyboard use. Nobody is signed in.
+//! What all pages have in common: headers, layout and keyboard use. No user is signed in.
 
 use strongroom_console::{assets, format::copyable_address};
 use strongroom_sandbox::browser::{Browser, Key, Window};

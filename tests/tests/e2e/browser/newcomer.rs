@@ -58,7 +58,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     approve();
     browser.await_text("#result.bad", "You are signed out, so nothing was done.");
 
-    // Whoever signs in comes to the page that they wanted.
+    // After signing in, the user lands on the page that they wanted.
     let first = browser.tab();
     let passkeys = authenticator.export();
     browser.open_tab();
@@ -86,7 +86,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.back();
     browser.await_path(&page);
     let open = format!("return document.querySelectorAll(\"{APPROVE}:not([disabled])\").length");
-    assert_eq!(browser.look(&open), 0, "nobody can send it again");
+    assert_eq!(browser.look(&open), 0, "it can't be sent again");
 
     strongroom.desk.wait_for(&newcomers.transfer, &["broadcast"]);
     for _ in 0..CONFIRMED_DEPTH {

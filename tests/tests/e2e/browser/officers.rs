@@ -184,7 +184,7 @@ impl<'a> Vasp<'a> {
         browser.click_on("Let it go on");
         browser.fill("Reason", "we know the payee");
         browser.click_on("Continue");
-        browser.await_text("#signed", "Nobody has signed it yet.");
+        browser.await_text("#signed", "No officer has signed it yet.");
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
         let proposals = self.officer.get("/approvals?kind=screening").ok();

@@ -1,5 +1,6 @@
-//! Somebody adds a destination and raises a limit in one proposal. Others approve it, and the pages show both. Another
-//! change from the same policy is lost, and the pages say so before and after.
+//! A user adds a destination and raises a limit in one proposal. Others approve it, and the console
+//! shows both. Another change from the same policy is lost, and the console shows that before and
+//! after.
 
 use serde_json::json;
 use strongroom_console::format::network_name;

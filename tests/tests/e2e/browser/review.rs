@@ -107,7 +107,8 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.assert_accessible();
     second.close(&[ONE_ALGORITHM]);
 
-    // Whoever also has the officer's token can't use the passkey of the compliance server for a payment.
+    // An attacker who also has the compliance officer's API token can't use the passkey of the
+    // compliance server for a payment.
     let officer = &desk.institution.approvers[2];
     let users = desk.initiator().get("/users").ok();
     let mut users = users["users"].as_array().unwrap().iter();

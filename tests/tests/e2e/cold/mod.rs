@@ -106,7 +106,7 @@ fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
     is_proven && states.iter().any(|state| key["state"] == *state)
 }
 
-/// Three of five sign: three offline signers, a connected one, and somebody with a PSBT.
+/// Three of five sign: three offline signers, a connected one, and a cosigner with a PSBT.
 #[test]
 fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -159,7 +159,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let state = text(&settled["transaction"], "state");
     let story = format!("{}\nA few blocks later the transfer is {state}.\n", signed.unwrap());
 
-    // Now the hot wallet has too much, and returns it without anybody.
+    // Now the hot wallet has too much, and returns it automatically.
     strongroom.deposit(&hot, deposit);
     let path = format!("/transactions?wallet={}", hot.wallet);
     desk.initiator().wait(&path, TIMEOUT, |transactions| {

@@ -14,7 +14,7 @@ pub(super) struct Terminal {
     program: Child,
     keyboard: ChildStdin,
     screen: Receiver<Vec<u8>>,
-    /// What was shown since the last text that somebody waited for.
+    /// What was shown since the last text that the test waited for.
     shown: Vec<u8>,
     /// What was shown since the start, with what was typed.
     transcript: Vec<u8>,
@@ -34,7 +34,7 @@ impl Terminal {
         thread::spawn(move || {
             let mut bytes = vec![0; 64 * 1024];
             while let Ok(count @ 1..) = out.read(&mut bytes) {
-                // Nobody looks any more if the test has failed.
+                // The receiver is gone if the test has failed.
                 let _ = show.send(bytes[..count].to_vec());
             }
         });

@@ -222,7 +222,7 @@ async fn a_deposit_is_credited_after_its_confirmations(
     watched.until_credited(deposit).await;
     assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
     assert_eq!(watched.history(deposit).await, ["seen", "credited"]);
-    assert_eq!(watched.read(|state| state.deposits.len()), 1, "change is nobody's deposit");
+    assert_eq!(watched.read(|state| state.deposits.len()), 1, "change is not a deposit");
     watched.assert_replays().await;
     watching.kill();
 }
@@ -282,8 +282,8 @@ async fn an_address_made_while_the_watcher_runs_is_watched() {
     watching.kill();
 }
 
-/// Mines until the only deposit lacks one of the confirmations that it `needs` before anybody can
-/// spend it, checks it, and mines the last one.
+/// Mines until the only deposit lacks one of the confirmations that it `needs` to be spendable,
+/// checks it, and mines the last one.
 async fn assert_credited_when_mature(
     watched: &WatchedAddress,
     node: &Core,

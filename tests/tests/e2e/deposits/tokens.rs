@@ -98,7 +98,7 @@ async fn a_token_deposit_that_is_reorged_away_is_reversed() {
 }
 
 /// ERC-721 also has a plain `transferFrom`, which doesn't ask the payee's code. It logs the same as the
-/// safe one, so nobody can tell them apart, and the item is in the wallet.
+/// safe one, so the two are indistinguishable, and the item is in the wallet.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_item_is_credited_also_if_a_plain_transfer_brings_it() {
     let node = Anvil::start();
@@ -115,7 +115,7 @@ async fn an_item_is_credited_also_if_a_plain_transfer_brings_it() {
     watching.kill();
 }
 
-/// Anybody can make items of this collection. What they send costs no entry of the log, and no fee.
+/// Anyone can mint items of this collection. What they send costs no entry of the log, and no fee.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expected_item_is_credited_among_thousands_of_others() {
     let node = Anvil::start();

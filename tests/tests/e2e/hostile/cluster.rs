@@ -1,5 +1,6 @@
 //! Real signers with real keys, and the honest log that made them. No server runs. Tests write the log themselves with
-//! [`TestLedger`], and send the signers each request, as whoever has stolen the server could. Afterwards they make an honest
+//! [`TestLedger`], and send the signers each request, as a compromised server could. Afterwards
+//! they make an honest
 //! payment, to show that the signers still work.
 
 use strongroom_chains::{SignedTx, TransferContext};

@@ -297,7 +297,7 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
     ]
 }
 
-/// What somebody tries who has the compliance server's key.
+/// What an attacker with the compliance server's key tries.
 fn usurped_compliance() -> Vec<(&'static str, Lie)> {
     vec![
         ("compliance-asks-for-payment", |f, c| {

@@ -1,5 +1,5 @@
 //! Key ceremonies for multisig wallets by a compromised server, which tries to replace cosigners,
-//! and logs with changes that nobody approved. Each signer compares the keys with those that users
+//! and logs with unapproved changes. Each signer compares the keys with those that users
 //! approved, and looks for its own.
 
 use strongroom_domain::approval_message::Vote;

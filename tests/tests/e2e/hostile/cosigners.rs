@@ -36,7 +36,7 @@ pub(super) const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 /// The number of the offline cosigner of a [`Shared`] wallet.
 const COSIGNER: u8 = 1;
-/// The number of a cosigner that nobody has approved.
+/// The number of an unapproved cosigner.
 pub(super) const STRANGER: u8 = 66;
 
 /// The offline cosigner with this number, and its account key.
@@ -61,7 +61,7 @@ pub(super) struct Shared {
     pub(super) previous: BTreeMap<String, Bytes>,
 }
 
-/// Requests a key of the two signers and this cosigner. Nobody has approved it yet.
+/// Requests a key of the two signers and this cosigner. It is not approved yet.
 pub(super) fn request(
     cluster: &mut Cluster,
     protocol: Protocol,

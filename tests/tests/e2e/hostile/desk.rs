@@ -144,7 +144,8 @@ pub(super) const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 /// change.
 pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
     let id = cluster.id(0);
-    // The signer joins in its own place. Nobody helps, so its share must come from the backup.
+    // The signer joins in its own place. There are no helpers, so its share must come from the
+    // backup.
     let joining = Some(Joining { signer: id, index: 1 });
     let change = KeyChange { key, dropped: [id].into(), joining, helpers: Vec::new() };
     let proposal = ProposalId(Uuid::now_v7());
@@ -233,7 +234,7 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 
-/// Otherwise two officers could rebuild a 2-of-3 key from their shards without anybody knowing.
+/// Otherwise two security officers could rebuild a 2-of-3 key from their shards undetected.
 #[test]
 fn shards_of_two_shares_need_different_officers() {
     let mut cluster = Cluster::start(clock());

@@ -1,5 +1,6 @@
 //! The proof of possession of an Ed25519 key with wrong messages. In round 1 of a session the signers commit to
-//! nonces, and in round 2 they make partial signatures. Nobody is blamed for a wrong message, because
+//! nonces, and in round 2 they make partial signatures. No participant is blamed for a wrong
+//! message, because
 //! only the server that carries it vouches for it.
 
 use strongroom_domain::key::Protocol;

@@ -1,4 +1,5 @@
-//! Internal transfers within a wallet, requested by a compromised server. Nobody approves them one by one, so only rules
+//! Internal transfers within a wallet, requested by a compromised server. They are not approved
+//! individually, so only rules
 //! limit them: they go from one of the wallet's addresses to another, and the policy says what one internal transfer and all internal transfers
 //! of a day may cost. Signers must enforce this themselves. Here they don't accept moves that break a rule, refuse a
 //! transaction that does something else than its move, and sign an honest one.

@@ -1,7 +1,8 @@
 //! A compromised server and the institution's own Lightning node. Signers sign only orders that do what was approved,
 //! and stop at a log with a channel or a refill that the policy doesn't allow, or without proof of a payment.
 //!
-//! A *refill* is a payment of the institution's Bitcoin wallet to the node. Nobody approves a channel, so its peer must
+//! A *refill* is a payment of the institution's Bitcoin wallet to the node. A channel needs no
+//! approval, so its peer must
 //! be one that the policy names. The log treats a payment's preimage, which proves it, as the hash of a block.
 
 use bitcoin::hashes::{Hash as _, sha256};
@@ -112,7 +113,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
     TestWallet { network, key, id: wallet, account, deposit, public_key, package, signers }
 }
 
-/// Anybody can be paid by an invoice, and the node has a max balance and one peer.
+/// Any payee can be paid by an invoice, and the node has a max balance and one peer.
 fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
     let anybody = Address::ANY.parse().unwrap();
     for (network, address, name) in

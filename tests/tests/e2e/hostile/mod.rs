@@ -61,7 +61,7 @@ mod offline;
 mod concurrent_requests;
 // False dates that would end a delay or free a limit.
 mod own_time;
-// Rights that nobody granted.
+// Rights that were never granted.
 mod powers;
 // Proofs for another key, epoch or purpose.
 mod proofs;

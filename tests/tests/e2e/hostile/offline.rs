@@ -42,7 +42,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
     assert!(ran.status.success() && told.contains("1 passed"), "{told}\n{failed}");
 }
 
-/// The signer while nobody visits it.
+/// The signer between offline signing sessions.
 pub(super) struct OfflineHost {
     directory: TempDir,
     stores: KeyStores,

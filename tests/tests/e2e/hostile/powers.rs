@@ -1,4 +1,5 @@
-//! Rights that nobody granted, and proposals that differ from the request. The signer stops at each
+//! Rights that were never granted, and proposals that differ from the request. The signer stops at
+//! each
 //! until it is restarted. Then the honest log continues.
 //!
 //! Many cases take the events that really follow from a command, and change, add or leave out one.

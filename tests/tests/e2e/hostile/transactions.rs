@@ -25,7 +25,7 @@ pub(super) fn add_output(psbt: &mut Psbt, script: bitcoin::ScriptBuf, value: u64
     psbt.outputs.push(bitcoin::psbt::Output::default());
 }
 
-/// A Taproot script with a key that belongs to nobody in these tests.
+/// A Taproot script with a key that belongs to no party in these tests.
 pub(super) fn strange_script() -> bitcoin::ScriptBuf {
     let key = bitcoin::XOnlyPublicKey::from_slice(&point()[1..]).unwrap();
     bitcoin::ScriptBuf::new_p2tr_tweaked(bitcoin::key::TweakedPublicKey::dangerous_assume_tweaked(

@@ -39,7 +39,7 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     // waits.
     client.wait(&path, TIMEOUT, |key| {
         let waiting = key["state_reason"].as_str().unwrap_or_default();
-        waiting.contains("copy it from the token") && waiting.contains(participants[1].as_str())
+        waiting.contains("copy it from the HSM") && waiting.contains(participants[1].as_str())
     });
     replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));
     client.wait(&path, TIMEOUT, |key| {

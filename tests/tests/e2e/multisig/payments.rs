@@ -1,5 +1,6 @@
 //! Payments of multisig wallets through the server. Some of a wallet's keys are held by signers, which the server
-//! asks. Others are held by people outside, the offline cosigners: they get a PSBT and return it. A real litecoind
+//! asks. Others are held by external parties, the offline cosigners: they get a PSBT and return it.
+//! A real litecoind
 //! accepts the transaction.
 
 use super::cosigner::{Cosigner, offline, with_fee};

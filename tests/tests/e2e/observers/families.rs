@@ -330,8 +330,9 @@ impl CanceledPayment {
         self.payment.custody.network
     }
 
-    /// Nothing cancels a payment on Tron, so it must expire. The test node's clock is three hours behind: by everybody
-    /// else's the payment has expired, but the chain has halted, and can still take it.
+    /// Nothing cancels a payment on Tron, so it must expire. The test node's clock is three hours
+    /// behind: by every other clock the payment has expired, but the chain has halted, and can
+    /// still take it.
     fn must_expire(&self) -> bool {
         self.network().funds() == FundsModel::AccountWithExpiry
     }

@@ -96,7 +96,7 @@ pub(crate) fn approval_key(name: &str) -> ed25519_dalek::SigningKey {
     names::key_of(user(name).0)
 }
 
-/// The address of a key that nobody here has.
+/// The address of a key that no party in these tests holds.
 fn address(number: u8) -> Address {
     let group = strongroom_chains::frost::GroupKey::from_bytes(&generator()).unwrap();
     let path = strongroom_chains::frost::KeyPath { change: 7, index: number.into() };
@@ -160,7 +160,8 @@ pub(crate) fn key_config(directory: &Path, name: &str) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-/// Gives everybody a token for all their roles. The command line would derive the key each time.
+/// Gives every user an API token for all their roles. The command line would derive the key each
+/// time.
 fn issue_tokens(directory: &Path, sealer: &Arc<Sealer>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

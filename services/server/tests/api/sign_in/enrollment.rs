@@ -123,7 +123,7 @@ async fn all_invalid_invitations_get_the_same_response() {
     server.stop().await;
 }
 
-/// Nobody knows then which invitations were used.
+/// The server then can't tell which invitations were used.
 #[tokio::test]
 async fn no_invitation_works_after_the_servers_state_is_lost() {
     let home = ServerHome::new();

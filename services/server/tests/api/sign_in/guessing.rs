@@ -1,4 +1,5 @@
-//! Recovery codes, and what strangers learn: nothing works twice, and nobody learns who has an account. For an unknown
+//! Recovery codes, and what attackers learn: nothing works twice, and accounts can't be enumerated.
+//! For an unknown
 //! name, the server invents passkeys (a decoy), so that the response looks like that for a known one.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -151,7 +152,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alert() {
     let mut ada = Browser::new(&server);
     ada.enroll_passkey(&invitation, "ada").await.good();
     ada.sign_in("ada").await.good();
-    // A passkey counts its uses. This is as if somebody had used a copy meanwhile, many times.
+    // A passkey counts its uses. This is as if an attacker had used a copy meanwhile, many times.
     let log = LogLocation::Sqlite(home.path("data/log.db"));
     let file = home.path("data/state.db");
     let sealer = Arc::clone(&home.sealer);

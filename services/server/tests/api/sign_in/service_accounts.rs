@@ -1,5 +1,5 @@
 //! Service accounts that sign their requests, and tokens that work only in some networks. Each signature has a nonce, which the
-//! server accepts only once, so nobody can repeat a request that they have seen.
+//! server accepts only once, so an attacker can't replay a captured request.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -206,7 +206,7 @@ async fn a_stolen_token_is_useless_from_another_address() {
     browser.address = "198.51.100.9";
     let stolen = browser.send("GET", "/api/v1/me", &headers, &Value::Null).await;
     stolen.is_problem(401, "unauthenticated");
-    // A token has no session, so nobody can step up.
+    // An API token has no session, so its caller can't step up.
     browser.address = "192.0.2.7";
     let reply = browser.send("GET", "/api/v1/session", &headers, &Value::Null).await;
     assert_eq!(reply.status, 403);

@@ -64,7 +64,7 @@ async fn a_cookie_without_our_own_page_changes_nothing() {
         let query = json!({ "query": "{ me { user } }" });
         ada.send("POST", "/graphql", headers, &query).await.is_problem(403, "cross-site");
     }
-    // Another site can't sign anybody in either.
+    // Another site can't sign a user in either.
     let body = json!({ "name": "ada" });
     let foreign = [("origin", "https://evil.example")];
     ada.send("POST", "/api/v1/sign-in/passkey", &foreign, &body)
@@ -122,7 +122,7 @@ async fn a_user_sees_their_sessions_and_ends_one_or_all() {
     let other =
         items.as_array().unwrap().iter().find(|session| session["session"] != here).unwrap();
     let other = format!("/sessions/{}", other["session"].as_str().unwrap());
-    // Nobody can end another user's session.
+    // A user can't end another user's session.
     bob.own("DELETE", &other, &Value::Null).await.is_problem(404, "not-found");
     assert_eq!(ada.own("DELETE", &other, &Value::Null).await.status, 204);
     let mut old = Browser::new(&server);

@@ -1,5 +1,5 @@
 //! Cases about keys and their wallets: rounds of the threshold protocols, proofs, multisig keys, the
-//! Lightning node, wallets that are given up, and moves that nobody approves.
+//! Lightning node, key rotation, and internal transfers that need no approval.
 //!
 //! Each line has a case's id, the response that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
@@ -56,7 +56,7 @@ pub(super) const GROUPS: &[Group] = &[
         "ed25519-proof-commitment-missing" => Refused(SignerProtocol), "a proof's commitment missing";
         "ed25519-proof-commitment-twice" => Refused(SignerProtocol), "a proof's commitment twice";
         "ed25519-proof-commitment-of-stranger" => Refused(SignerProtocol), "a proof's commitment of a stranger";
-        "ed25519-proof-commitment-malformed" => Refused(SignerProtocol), "a proof's commitment cut short: nobody is blamed";
+        "ed25519-proof-commitment-malformed" => Refused(SignerProtocol), "a proof's commitment cut short: no participant is blamed";
         "ed25519-proof-own-commitment-altered" => Refused(SignerProtocol), "its own commitment altered";
         "ed25519-proof-of-another-session" => Refused(SignerProtocol), "a session that another took the place of";
         "ed25519-proof-share-altered" => Refused(SignerProtocol), "a partial signature altered on the way, in a round after the last";
@@ -142,7 +142,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     group! { "lightning", "What the log says of the institution's Lightning node":
         "lightning-channel-with-unapproved-peer" => Stops(OwnNode), "a channel with a peer that the policy does not name";
-        "lightning-channel-that-pays-an-invoice" => Stops(PaymentRequest), "a channel with a peer, which nobody approves, that pays the peer's invoice";
+        "lightning-channel-that-pays-an-invoice" => Stops(PaymentRequest), "a channel with a peer, which needs no approval, that pays the peer's invoice";
         "lightning-refill-above-max-balance" => Stops(OwnNode), "more funds than the node may have";
         "lightning-deposit-seen-again" => Stops(OwnNode), "a deposit of 1 satoshi that is reverted, and seen again as 1,000 BTC";
         "lightning-payment-without-its-preimage" => Stops(SignerIntentMismatch), "a payment that is said to be made, without the preimage that proves it";

@@ -27,7 +27,7 @@ fn document() -> String {
         "# What a compromised server tries\n\n\
          Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalog`; the same\n\
          test fails where this page and the tests disagree.\n\n\
-         {} cases. Each is tried on real signers by somebody who has the server's TLS key and writes any\n\
+         {} cases. Each is tried on real signers by an attacker who has the server's TLS key and writes any\n\
          log, and who never has a user's key or a signer's (`tests/tests/e2e/hostile`). The signers are\n\
          processes if that matters, and otherwise run inside the test program, on their own files. After\n\
          each an honest payment is signed by the same signers; one that stopped is started again first, and\n\
@@ -87,7 +87,7 @@ fn each_case_of_the_catalog_has_a_test() {
     };
     let is_tried = |id: &&str| quoted.contains_key(*id) || shared(id);
     let untried: Vec<_> = cases().map(|case| case.id).filter(|id| !is_tried(id)).collect();
-    assert!(untried.is_empty(), "nobody tries {untried:?}");
+    assert!(untried.is_empty(), "no test tries {untried:?}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus, for one Strongroom. Scrape the `monitor` address of every server, also of one that waits.
-# `page` means that somebody has to act now, `ticket` within a working day. See docs/operate/monitoring.md.
+# `page` means that an operator has to act now, `ticket` within a working day. See docs/operate/monitoring.md.
 groups:
   - name: strongroom
     rules:

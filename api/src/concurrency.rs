@@ -13,7 +13,7 @@ use crate::failure::Failure;
 
 /// The party whose quota a slot counts against.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Holder {
+pub(crate) enum SlotOwner {
     /// A user or a service account, with all of its tokens and sessions.
     Caller(UserId),
     /// The IP addresses that a caller can have who isn't known.
@@ -33,13 +33,13 @@ struct Shared {
 #[derive(Default)]
 struct Taken {
     total: usize,
-    by_holder: HashMap<Holder, usize>,
+    by_owner: HashMap<SlotOwner, usize>,
 }
 
 /// Dropping it frees the slot.
 pub(crate) struct Slot {
     limiter: ConcurrencyLimiter,
-    holder: Holder,
+    owner: SlotOwner,
 }
 
 impl ConcurrencyLimiter {
@@ -53,16 +53,16 @@ impl ConcurrencyLimiter {
     }
 
     /// Fails if all slots are taken, or if the owner has a quarter of them.
-    pub(crate) fn take(&self, holder: Holder) -> Result<Slot, Failure> {
+    pub(crate) fn take(&self, owner: SlotOwner) -> Result<Slot, Failure> {
         let mut taken = self.taken();
         self.require(&taken)?;
-        self.add(&mut taken, holder)
+        self.add(&mut taken, owner)
     }
 
     /// Fails only if the owner has a quarter of the slots. Even if all are taken, users must be
     /// able to stop payments.
-    pub(crate) fn take_with_priority(&self, holder: Holder) -> Result<Slot, Failure> {
-        self.add(&mut self.taken(), holder)
+    pub(crate) fn take_with_priority(&self, owner: SlotOwner) -> Result<Slot, Failure> {
+        self.add(&mut self.taken(), owner)
     }
 
     fn require(&self, taken: &Taken) -> Result<(), Failure> {
@@ -72,14 +72,14 @@ impl ConcurrencyLimiter {
         Err(Failure::Unavailable(self.0.full_error.to_owned()))
     }
 
-    fn add(&self, taken: &mut Taken, holder: Holder) -> Result<Slot, Failure> {
-        let own = taken.by_holder.entry(holder).or_default();
+    fn add(&self, taken: &mut Taken, owner: SlotOwner) -> Result<Slot, Failure> {
+        let own = taken.by_owner.entry(owner).or_default();
         if *own >= (self.0.count / 4).max(1) {
             return Err(Failure::TooMany);
         }
         *own = own.saturating_add(1);
         taken.total = taken.total.saturating_add(1);
-        Ok(Slot { limiter: self.clone(), holder })
+        Ok(Slot { limiter: self.clone(), owner })
     }
 
     fn taken(&self) -> MutexGuard<'_, Taken> {
@@ -92,7 +92,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut taken = self.limiter.taken();
         taken.total = taken.total.saturating_sub(1);
-        if let Entry::Occupied(mut own) = taken.by_holder.entry(self.holder) {
+        if let Entry::Occupied(mut own) = taken.by_owner.entry(self.owner) {
             *own.get_mut() = own.get().saturating_sub(1);
             if *own.get() == 0 {
                 own.remove();
@@ -105,12 +105,12 @@ impl Drop for Slot {
 mod tests {
     use super::*;
 
-    fn stranger(address: &str) -> Holder {
-        Holder::Stranger(address.parse().unwrap())
+    fn stranger(address: &str) -> SlotOwner {
+        SlotOwner::Stranger(address.parse().unwrap())
     }
 
     #[test]
-    fn a_holder_gets_at_most_a_quarter_of_the_slots() {
+    fn one_owner_gets_at_most_a_quarter_of_the_slots() {
         let limiter = ConcurrencyLimiter::new(8, "all are taken");
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");

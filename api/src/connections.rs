@@ -23,7 +23,7 @@ use tower::ServiceExt as _;
 
 use crate::{
     access::network_of,
-    concurrency::{ConcurrencyLimiter, Holder},
+    concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
     sign_in::is_proxy,
 };
@@ -76,8 +76,8 @@ impl Serving {
             } else {
                 // A network at its quota is refused, because in the system's queue it would delay
                 // others.
-                let holder = Holder::Stranger(network_of(peer.ip()));
-                let Ok(range_slot) = range_limiter.take_with_priority(holder) else {
+                let owner = SlotOwner::Stranger(network_of(peer.ip()));
+                let Ok(range_slot) = range_limiter.take_with_priority(owner) else {
                     tracing::debug!(%peer, "refused, because this network has too many connections");
                     continue;
                 };

@@ -26,11 +26,11 @@ fn main() {
         (Network::CARDANO, Protocol::FrostEd25519, ED25519),
     ] {
         let key = hex::decode(key).unwrap();
-        let begun = Instant::now();
+        let started = Instant::now();
         for index in 1..=COUNT {
             address_at(network, (protocol, &key), AddressPath::deposit(index)).unwrap();
         }
         // Microseconds per address equal seconds per million addresses.
-        println!("{network}: {} s for a million", begun.elapsed().as_micros() / u128::from(COUNT));
+        println!("{network}: {} s for a million", started.elapsed().as_micros() / u128::from(COUNT));
     }
 }

@@ -111,7 +111,7 @@ pub struct Payable {
 pub fn payable(network: Network, text: &str) -> Result<Payable, AddressError> {
     let family = family(network).map_err(|_| AddressError::NotAnAddress { network })?;
     let parsed = family.payable(network, text);
-    parsed.map_err(|error| explain(text, &family.payable_form(network), error))
+    parsed.map_err(|error| explain(text, &family.describe_payable(network), error))
 }
 
 /// Parses an untrusted address in any form that its standard allows. Returns the canonical form,

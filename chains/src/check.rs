@@ -114,7 +114,7 @@ impl<'a> TransferContext<'a> {
     ///
     /// This counts toward the max fee. Otherwise a compromised server could drain a wallet through
     /// the fees of one failed attempt after another.
-    pub fn lost_before(&self, attempt: u32) -> Result<Amount, Refusal> {
+    pub fn fees_lost_before(&self, attempt: u32) -> Result<Amount, Refusal> {
         if !self.wallet.active_wallet.network.funds().charges_each_attempt() {
             return Ok(Amount::ZERO);
         }
@@ -325,7 +325,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         None => (Some(attempt.fee), intent.max_fee, decoded.takes),
     };
     // The max fee covers all attempts together, including the cost of failed ones.
-    let lost = context.lost_before(attempt.attempt)?;
+    let lost = context.fees_lost_before(attempt.attempt)?;
     let total_cost = cost.and_then(|cost| cost.checked_add(lost));
     if total_cost.is_none_or(|cost| cost > max_fee) {
         let cost = total_cost.unwrap_or(attempt.fee);

@@ -38,7 +38,7 @@ pub trait ChainFamily: MessageScheme {
 
     /// Describes what [`Self::payable`] accepts, so that a user knows what to request from the
     /// recipient.
-    fn payable_form(&self, network: Network) -> String {
+    fn describe_payable(&self, network: Network) -> String {
         format!("an address on {network}")
     }
 

@@ -17,7 +17,7 @@ pub trait MessageScheme: Sync {
 
     /// Returns the candidate encodings of a raw signature, in the format that other software reads.
     /// There are several if the format includes a recovery ID.
-    fn spellings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String>;
+    fn candidate_encodings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String>;
 
     /// Returns whether `signature` is a valid signature of `text` by `address`. Works for any
     /// address, not only our own.
@@ -36,7 +36,7 @@ pub trait MessageScheme: Sync {
     ) -> Result<String, TransactionError> {
         let address = self.message(sender, text)?.address;
         let is_valid = |spelling: &String| self.is_signed(sender.network, &address, text, spelling);
-        let valid = self.spellings(sender, text, signature).into_iter().find(is_valid);
+        let valid = self.candidate_encodings(sender, text, signature).into_iter().find(is_valid);
         valid.ok_or_else(|| not_signed(&address, self.message_standard()))
     }
 

@@ -269,7 +269,7 @@ pub struct StuckTransfer<'a> {
 
 impl<'a> StuckTransfer<'a> {
     /// Returns whether a fee increase comes out of the payment rather than the change.
-    pub(crate) fn pays_less(&self) -> bool {
+    pub(crate) fn subtracts_fee(&self) -> bool {
         let request = &self.attempts.request;
         request.intent.subtract_fee && !request.is_consolidation()
     }

@@ -51,7 +51,7 @@ fn a_keys_address_is_valid_only_on_its_own_network() {
 }
 
 #[test]
-fn a_child_key_and_its_address_belong_together() {
+fn a_child_keys_address_commits_to_its_output_key() {
     let group = GroupKey::from_bytes(&KEY).unwrap();
     for index in 0..4 {
         let child = group.child(KeyPath { change: 0, index }).unwrap();
@@ -61,7 +61,7 @@ fn a_child_key_and_its_address_belong_together() {
 }
 
 #[test]
-fn the_error_for_an_address_of_another_network_says_so() {
+fn an_address_of_another_network_is_reported_as_such() {
     for (network, text) in [
         (Network::LITECOIN, "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr"),
         (Network::BITCOIN, "ltc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxq4arnzx"),

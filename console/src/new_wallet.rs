@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_waits_for_a_key_that_will_never_be_made() {
+    fn the_page_does_not_wait_for_a_key_that_will_never_be_made() {
         let is_unusable = |key_state, proposal_state| {
             matches!(progress(key_state, proposal_state, ""), KeyProgress::Unusable(_))
         };

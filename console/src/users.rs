@@ -111,8 +111,8 @@ struct UserQuery {
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let everybody = context.application.users().await?;
-    let mut users = everybody.users;
+    let all_users = context.application.users().await?;
+    let mut users = all_users.users;
     users.sort_by_key(|user| (user.name.is_none(), user.name.clone()));
     let changes = waiting_changes(&context, None);
     let mut leftovers = Vec::new();
@@ -128,7 +128,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
         auto_approver_count: users.iter().filter(|user| user.auto_approver).count(),
         keyless: keyless.map(user_name).collect(),
         users,
-        service_accounts: everybody.service_accounts,
+        service_accounts: all_users.service_accounts,
         changes,
         leftovers,
     };

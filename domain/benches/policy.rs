@@ -153,7 +153,7 @@ impl TestTransfer {
     }
 
     /// Evaluates `policy`, and returns the number of verdicts.
-    fn ask(&self, policy: &Policy) -> usize {
+    fn evaluate(&self, policy: &Policy) -> usize {
         let decision = policy.evaluate(&PolicyInput {
             intent: &self.intent,
             initiator: UserId(id(9)),
@@ -188,14 +188,14 @@ fn past() -> impl Iterator<Item = u64> {
     PAST.into_iter().filter(move |past| max.is_none_or(|max: u64| *past <= max))
 }
 
-fn asking(c: &mut Criterion) {
+fn bench_evaluate(c: &mut Criterion) {
     let mut group = c.benchmark_group("Policy::evaluate");
     for past in past() {
         let input = TestTransfer::new(past);
         for rules in RULES {
             let policy = policy(rules);
             let name = format!("{rules} rules, {past} payments before");
-            group.bench_function(name, |b| b.iter(|| black_box(input.ask(black_box(&policy)))));
+            group.bench_function(name, |b| b.iter(|| black_box(input.evaluate(black_box(&policy)))));
         }
         group.bench_function(format!("naive sum over {past} payments"), |b| {
             b.iter(|| black_box(input.naive()));
@@ -224,7 +224,7 @@ fn ratios(_: &mut Criterion) {
         let mut first = None;
         for past in past() {
             let input = TestTransfer::new(past);
-            let evaluate = fastest(|| _ = black_box(input.ask(black_box(&policy))));
+            let evaluate = fastest(|| _ = black_box(input.evaluate(black_box(&policy))));
             let naive = fastest(|| _ = black_box(input.naive()));
             let (first_evaluate, first_naive) = *first.get_or_insert((evaluate, naive));
             let ratio = |now: Duration, then: Duration| {
@@ -241,5 +241,5 @@ fn ratios(_: &mut Criterion) {
     }
 }
 
-criterion_group!(policy_benches, asking, ratios);
+criterion_group!(policy_benches, bench_evaluate, ratios);
 criterion_main!(policy_benches);

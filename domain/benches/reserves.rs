@@ -20,7 +20,7 @@ use uuid::Uuid;
 const ACCOUNTS: [u32; 3] = [1_000, 100_000, 1_000_000];
 const ROUNDS: u32 = 5;
 /// The number of accounts that the server copies at a time.
-const PART: usize = 10_000;
+const CHUNK_SIZE: usize = 10_000;
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 /// A large odd multiplier, which scatters the account IDs so that they aren't sequential.
 const SCATTER: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
@@ -46,14 +46,14 @@ fn state(accounts: u32) -> State {
 
 /// Returns the time to open an epoch and the time to copy the slowest chunk, each as the minimum
 /// over [`ROUNDS`] rounds.
-fn held(state: &mut State) -> (Duration, Duration) {
+fn lock_times(state: &mut State) -> (Duration, Duration) {
     let rounds = (1..=ROUNDS).map(|epoch| {
         let opened = ReservesEvent::from(reserves::Opened { epoch, proposal: None });
         let opened = Event::from(opened);
         let start = Instant::now();
         state.apply(Stream::Reserves, &opened, Timestamp::EPOCH).unwrap();
         let opening = start.elapsed();
-        let copying = slowest_part(state);
+        let copying = slowest_chunk(state);
         let officer = UserId(Uuid::nil());
         let reason = "the next round begins".to_owned();
         let aborted = ReservesEvent::from(Aborted { epoch, user: officer, reason });
@@ -65,13 +65,13 @@ fn held(state: &mut State) -> (Duration, Duration) {
 }
 
 /// Copies all balances, and returns the time that the slowest chunk took.
-fn slowest_part(state: &State) -> Duration {
+fn slowest_chunk(state: &State) -> Duration {
     let mut claims = Claims::default();
     let mut last = None;
     let mut slowest = Duration::ZERO;
     loop {
         let start = Instant::now();
-        last = claims.copy(state, last, PART);
+        last = claims.copy(state, last, CHUNK_SIZE);
         slowest = slowest.max(start.elapsed());
         if last.is_none() {
             return slowest;
@@ -82,7 +82,7 @@ fn slowest_part(state: &State) -> Duration {
 fn main() {
     println!("accounts   the command bus is held to open, and to copy a part");
     for accounts in ACCOUNTS {
-        let (opening, copying) = held(&mut state(accounts));
+        let (opening, copying) = lock_times(&mut state(accounts));
         println!("{accounts:>8}   {opening:.2?}, {copying:.2?}");
     }
 }

@@ -155,14 +155,14 @@ impl Attestations {
     }
 
     /// Discards the attestations for a proof of reserves that has closed.
-    pub(crate) fn forget_reserves(&mut self) {
+    pub(crate) fn discard_reserves(&mut self) {
         self.agreed.retain(|fact, _| !matches!(fact, AttestedFact::Reserve { .. }));
         self.reorged_wallets.clear();
     }
 
     /// Discards all attestations after a governance change, so that none counts from a removed
     /// observer, a stolen key or an older policy. Observers attest again automatically.
-    pub(crate) fn forget_all(&mut self) {
+    pub(crate) fn discard_all(&mut self) {
         self.agreed.clear();
     }
 }

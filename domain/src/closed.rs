@@ -21,7 +21,7 @@ pub const REMEMBERED_S: u64 = 7 * 86_400;
 const MAX_AHEAD_S: u64 = 86_400;
 /// The maximum number of items pruned per entry, and per new deposit, so that no entry is slow
 /// after a quiet week. On average, an entry closes fewer than this.
-pub(crate) const FORGOTTEN_AT_ONCE: usize = 16;
+pub(crate) const MAX_PRUNED_AT_ONCE: usize = 16;
 
 /// An item that is waiting to be pruned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -111,13 +111,13 @@ impl ClosedItems {
     pub(crate) fn take_below(&mut self, network: Network, height: u64) -> Option<DepositId> {
         let lowest = self.overdue.get_mut(&network)?.first_entry();
         let mut lowest = lowest.filter(|lowest| *lowest.key() < height)?;
-        let forgotten_height = *lowest.key();
+        let pruned_height = *lowest.key();
         let id = lowest.get_mut().pop();
         if lowest.get().is_empty() {
             lowest.remove();
         }
         let highest = self.heights.entry(network).or_default();
-        *highest = (*highest).max(forgotten_height);
+        *highest = (*highest).max(pruned_height);
         id
     }
 
@@ -144,8 +144,8 @@ impl ClosedItems {
     }
 }
 
-fn check(may_be_forgotten: bool, date: Timestamp, now: Timestamp) -> Result<(), Refusal> {
-    if may_be_forgotten {
+fn check(may_be_pruned: bool, date: Timestamp, now: Timestamp) -> Result<(), Refusal> {
+    if may_be_pruned {
         let reason = format!(
             "the id is of {date}, and ids of that time are forgotten: use a new one. An order of that day may have been carried out, so look for its reference before you order it again"
         );

@@ -16,7 +16,7 @@ use crate::{
     attestation::AttestedFact,
     call::Allowance,
     clients::Clients,
-    closed::{ClosedItem, ClosedItems, FORGOTTEN_AT_ONCE},
+    closed::{ClosedItem, ClosedItems, MAX_PRUNED_AT_ONCE},
     counterparties::Counterparties,
     deposit::{Deposit, DepositEvent, DepositSeen},
     freeze::Freezes,
@@ -220,12 +220,12 @@ impl State {
 
     /// Prunes a bounded number of the items that were closed more than a week ago.
     fn forget(&mut self) {
-        for _ in 0..FORGOTTEN_AT_ONCE {
+        for _ in 0..MAX_PRUNED_AT_ONCE {
             let Some(item) = self.closed.take_due(self.time) else { return };
             match item {
                 ClosedItem::Transfer(id) => {
                     self.transfers.remove(&id);
-                    self.forget_allowance(id);
+                    self.prune_allowance(id);
                 }
                 ClosedItem::Proposal(id) => {
                     self.proposals.remove(&id);
@@ -247,7 +247,7 @@ impl State {
     /// Prunes a bounded number of old deposits and internal transfer ids in blocks below a new
     /// deposit's.
     fn forget_below(&mut self, network: Network, height: u64) {
-        for _ in 0..FORGOTTEN_AT_ONCE {
+        for _ in 0..MAX_PRUNED_AT_ONCE {
             let Some(id) = self.closed.take_below(network, height) else { return };
             self.forget_deposit(id);
         }
@@ -293,7 +293,7 @@ impl State {
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
-                self.reconciliation.attestations.forget_all();
+                self.reconciliation.attestations.discard_all();
                 self.governance.evolve(event, time)
             }
             (Stream::Proposal(id), Event::Proposal(event)) => self.apply_proposal(id, event, time),
@@ -331,7 +331,7 @@ impl State {
                     self.reserves.record_opening(self.head.position, &self.wallets, tokens);
                 }
                 if self.reserves.open().is_none() {
-                    self.reconciliation.attestations.forget_reserves();
+                    self.reconciliation.attestations.discard_reserves();
                 }
                 Ok(())
             }
@@ -601,7 +601,7 @@ impl State {
     ) -> Result<(), Corrupt> {
         // Capture these first, because closing a transfer discards its attempts and its request.
         let before = self.transfers.get(&id);
-        let moves = before.map(internal_transfers_of).unwrap_or_default();
+        let moves = before.map(internal_deposit_ids).unwrap_or_default();
         let request = before.and_then(|transfer| {
             transfer.request().or_else(|| transfer.watched().map(|attempts| &attempts.request))
         });
@@ -799,7 +799,7 @@ impl State {
 
 /// Returns the deposit ids of an internal transfer's signed transactions, which must be retained
 /// for a while after it ends.
-fn internal_transfers_of(transfer: &Transfer) -> Vec<ClosedItem> {
+fn internal_deposit_ids(transfer: &Transfer) -> Vec<ClosedItem> {
     let attempts = transfer.watched().filter(|attempts| attempts.request.internal.is_some());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
     let network = request.intent.network();

@@ -613,13 +613,13 @@ impl Deployment {
         } else if network == LightningNetwork::NETWORK {
             self.networks.lightning().payee.id()
         } else {
-            address_of_nobody(network)
+            unowned_address(network)
         }
     }
 
     /// Returns an address that isn't on the allowlist.
     pub fn stranger_address(&self, network: Network) -> String {
-        address_of_nobody(network)
+        unowned_address(network)
     }
 
     /// Whether the node has the transaction in its best chain.
@@ -792,7 +792,7 @@ impl Deployment {
 }
 
 /// Returns the address of a new key that isn't stored.
-pub fn address_of_nobody(network: Network) -> String {
+pub fn unowned_address(network: Network) -> String {
     use k256::elliptic_curve::sec1::ToEncodedPoint as _;
     let random = &mut rand::rngs::OsRng;
     let key = match network.signs() {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::Desk;
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, unowned_address, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -71,7 +71,7 @@ fn pay_a_newly_allowlisted_address(desk: &Desk) {
         key: String::new(),
         address: String::new(),
     };
-    let destination = address_of_nobody(NETWORK);
+    let destination = unowned_address(NETWORK);
     desk.allow(&[(NETWORK, destination.clone())]);
     let (_, _, max_fee) = amounts(NETWORK);
     let (transfer, proposal) =

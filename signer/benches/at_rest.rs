@@ -88,7 +88,7 @@ fn compare(home: &Path) {
         ca_certificate: None,
         ..vault.settings()
     };
-    let held = |client: Vault| {
+    let vault_kek = |client: Vault| {
         KeySource::External(Arc::new(VaultKek::new(Arc::new(client), "kek".to_owned())))
     };
     let config = HsmConfig {
@@ -106,21 +106,21 @@ fn compare(home: &Path) {
     let passphrase = KeySource::passphrase(&Secret::new(b"correct horse".to_vec()));
 
     let bare = bare();
-    line("a key in memory (bare XChaCha20-Poly1305)", bare, bare);
+    print_result("a key in memory (bare XChaCha20-Poly1305)", bare, bare);
     for (name, source, times) in [
         ("a passphrase, derived at the start", &passphrase, 2000),
         ("a token's key (SoftHSM)", &hsm, 500),
-        ("Vault, by a Unix socket", &held(Vault::new(local).unwrap()), 300),
-        ("Vault, by TLS with a handshake each time", &held(vault.client()), 100),
+        ("Vault, by a Unix socket", &vault_kek(Vault::new(local).unwrap()), 300),
+        ("Vault, by TLS with a handshake each time", &vault_kek(vault.client()), 100),
     ] {
-        line(name, opening(source, times), bare);
+        print_result(name, time_decryption(source, times), bare);
     }
-    line("a passphrase with its derivation (Argon2id, 64 MiB)", deriving(&passphrase), bare);
+    print_result("a passphrase with its derivation (Argon2id, 64 MiB)", time_key_derivation(&passphrase), bare);
     fs::remove_dir_all(home).unwrap();
 }
 
 /// Prints a time and its ratio to the baseline `bare`.
-fn line(name: &str, time: Duration, bare: Duration) {
+fn print_result(name: &str, time: Duration, bare: Duration) {
     let tenths = time.as_nanos().saturating_mul(10) / bare.as_nanos().max(1);
     let whole = tenths / 10;
     let tenth = tenths % 10;
@@ -154,7 +154,7 @@ fn bare() -> Duration {
 }
 
 /// Measures reading and decrypting a share file whose data key is wrapped by `source`.
-fn opening(source: &KeySource, times: u32) -> Duration {
+fn time_decryption(source: &KeySource, times: u32) -> Duration {
     let home = tempfile::tempdir().unwrap();
     let sealer = Sealer::create_under(home.path(), source).unwrap();
     let path = home.path().join("share");
@@ -165,7 +165,7 @@ fn opening(source: &KeySource, times: u32) -> Duration {
 }
 
 /// Measures opening the sealer, which for a passphrase includes the key derivation.
-fn deriving(source: &KeySource) -> Duration {
+fn time_key_derivation(source: &KeySource) -> Duration {
     let home = tempfile::tempdir().unwrap();
     Sealer::create_under(home.path(), source).unwrap();
     best(3, || {

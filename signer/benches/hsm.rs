@@ -46,29 +46,29 @@ fn main() -> Outcome<()> {
         "ours-8" => ours(Path::new(&home), MANY)?,
         "bare-1" => bare(1)?,
         "bare-8" => bare(MANY)?,
-        "ours-ec" => ours_making(Path::new(&home), KeyKind::Secp256k1)?,
-        "ours-rsa" => ours_making(Path::new(&home), KeyKind::Rsa2048)?,
-        "bare-ec" => bare_making(false)?,
-        "bare-rsa" => bare_making(true)?,
+        "ours-ec" => ours_keygen(Path::new(&home), KeyKind::Secp256k1)?,
+        "ours-rsa" => ours_keygen(Path::new(&home), KeyKind::Rsa2048)?,
+        "bare-ec" => bare_keygen(false)?,
+        "bare-rsa" => bare_keygen(true)?,
         other => return Err(format!("no side is called {other}").into()),
     })
 }
 
 /// Prints a child's result for the parent to parse.
-fn report(spent: Spent) -> Outcome<()> {
+fn report(spent: Timing) -> Outcome<()> {
     writeln!(std::io::stdout(), "{} {}", spent.wall, spent.processor)?;
     Ok(())
 }
 
 /// Wall time and CPU time per operation, in nanoseconds.
 #[derive(Clone, Copy)]
-struct Spent {
+struct Timing {
     wall: u128,
     processor: u128,
 }
 
-impl Spent {
-    const MOST: Self = Self { wall: u128::MAX, processor: u128::MAX };
+impl Timing {
+    const MAX: Self = Self { wall: u128::MAX, processor: u128::MAX };
 
     /// Averages the elapsed time and the total CPU time `processor` over `times` operations.
     fn since(started: Instant, processor: u128, times: u32) -> Self {
@@ -98,7 +98,7 @@ fn ratio(ours: u128, bare: u128) -> String {
 
 /// Runs each closure on its own thread and returns the cost per operation. Each closure returns the
 /// number of operations that it performed.
-fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Spent> {
+fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Timing> {
     let start = Instant::now();
     let (times, spent) = thread::scope(|scope| -> Outcome<(u32, u128)> {
         let measured = |work: W| {
@@ -114,7 +114,7 @@ fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Spen
         }
         Ok(sum)
     })?;
-    Ok(Spent::since(start, spent, times))
+    Ok(Timing::since(start, spent, times))
 }
 
 /// The parent process: initializes a token, runs each measurement in children, and prints the best.
@@ -134,16 +134,16 @@ fn compare() -> Outcome<()> {
     if !made.status.success() {
         return Err(String::from_utf8_lossy(&made.stderr).into());
     }
-    let run = |side: &str| -> Outcome<Spent> {
+    let run = |side: &str| -> Outcome<Timing> {
         let output = Command::new(env::current_exe()?)
             .env("SOFTHSM2_CONF", &configuration)
             .env(SIDE, side)
             .env(HOME, home.path())
             .output()?;
-        let told = String::from_utf8(output.stdout)?;
+        let printed = String::from_utf8(output.stdout)?;
         let problem = || String::from_utf8_lossy(&output.stderr).into_owned();
-        let (wall, processor) = told.trim().split_once(' ').ok_or_else(problem)?;
-        Ok(Spent { wall: wall.parse()?, processor: processor.parse()? })
+        let (wall, processor) = printed.trim().split_once(' ').ok_or_else(problem)?;
+        Ok(Timing { wall: wall.parse()?, processor: processor.parse()? })
     };
     let mut out = std::io::stdout();
     for (what, kind, rounds) in [
@@ -152,8 +152,8 @@ fn compare() -> Outcome<()> {
         ("secp256k1 key", "ec", 3),
         ("RSA-2048 key", "rsa", 3),
     ] {
-        let mut ours = Spent::MOST;
-        let mut bare = Spent::MOST;
+        let mut ours = Timing::MAX;
+        let mut bare = Timing::MAX;
         for _ in 0..rounds {
             ours = ours.best(run(&format!("ours-{kind}"))?);
             bare = bare.best(run(&format!("bare-{kind}"))?);
@@ -189,7 +189,7 @@ fn open(home: &Path, sessions: u32) -> Outcome<HsmToken> {
 }
 
 /// Measures signing through `HsmToken`, with one session per thread.
-fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
+fn ours(home: &Path, threads: u32) -> Outcome<Timing> {
     let hsm = open(home, threads)?;
     // The key stays in the token, where later rounds and `bare` reuse it.
     let key = match hsm.generate(KeyKind::Secp256k1, ID, "bench") {
@@ -209,14 +209,14 @@ fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
 }
 
 /// Measures key generation through `HsmToken`.
-fn ours_making(home: &Path, kind: KeyKind) -> Outcome<Spent> {
+fn ours_keygen(home: &Path, kind: KeyKind) -> Outcome<Timing> {
     let hsm = open(home, 1)?;
     let start = Instant::now();
     let before = processor()?;
     for _ in 0..KEYS {
         hsm.generate(kind, Uuid::new_v4(), "bench")?;
     }
-    Ok(Spent::since(start, processor()? - before, KEYS))
+    Ok(Timing::since(start, processor()? - before, KEYS))
 }
 
 fn digest(number: u32) -> [u8; 32] {
@@ -236,7 +236,7 @@ fn logged_in() -> Outcome<(Pkcs11, Session)> {
 }
 
 /// Measures signing with only `C_SignInit` and `C_Sign`. Uses the key that `ours` created.
-fn bare(threads: u32) -> Outcome<Spent> {
+fn bare(threads: u32) -> Outcome<Timing> {
     let (module, session) = logged_in()?;
     let slot = *module.get_slots_with_initialized_token()?.first().ok_or("no token")?;
     let template =
@@ -257,7 +257,7 @@ fn bare(threads: u32) -> Outcome<Spent> {
 }
 
 /// Measures key generation with only `C_GenerateKeyPair`.
-fn bare_making(rsa: bool) -> Outcome<Spent> {
+fn bare_keygen(rsa: bool) -> Outcome<Timing> {
     let (_module, session) = logged_in()?;
     let start = Instant::now();
     let before = processor()?;
@@ -275,5 +275,5 @@ fn bare_making(rsa: bool) -> Outcome<Spent> {
         };
         session.generate_key_pair(&mechanism, &public, &private)?;
     }
-    Ok(Spent::since(start, processor()? - before, KEYS))
+    Ok(Timing::since(start, processor()? - before, KEYS))
 }

@@ -50,7 +50,7 @@ fn main() -> Outcome<()> {
             .collect();
         let (ours, shares) = timed(|| make(threshold, participant_count, &keys))?;
         let (alone, parties) = timed(|| bare::make(threshold, participant_count))?;
-        say(&size, "DKG", ours, "bare library", alone)?;
+        print_result(&size, "DKG", ours, "bare library", alone)?;
         // Take the fastest of six runs, because the first one warms the caches.
         let mut ours = Duration::MAX;
         let mut child = Duration::MAX;
@@ -61,17 +61,17 @@ fn main() -> Outcome<()> {
             child = child.min(timed(|| sign(&shares, threshold, 100 + round, path, &keys))?.0);
             alone = alone.min(timed(|| bare::sign(&parties, threshold, round, DIGEST))?.0);
         }
-        say(&size, "signature", ours, "bare library", alone)?;
-        say(&size, "signature of a client's address", child, "of the key itself", ours)?;
+        print_result(&size, "signature", ours, "bare library", alone)?;
+        print_result(&size, "signature of a client's address", child, "of the key itself", ours)?;
         let (ours, _) = timed(|| refresh(&shares, threshold, participant_count, &keys))?;
         let (alone, _) = timed(|| bare::refresh(&parties))?;
-        say(&size, "refresh", ours, "bare library", alone)?;
+        print_result(&size, "refresh", ours, "bare library", alone)?;
     }
     Ok(())
 }
 
 /// Prints our time for an operation, the time `other` that it is compared with, and their ratio.
-fn say(size: &str, what: &str, ours: Duration, against: &str, other: Duration) -> Outcome<()> {
+fn print_result(size: &str, what: &str, ours: Duration, against: &str, other: Duration) -> Outcome<()> {
     let percent = ours.as_micros().saturating_mul(100).checked_div(other.as_micros()).unwrap_or(0);
     writeln!(
         std::io::stdout(),
@@ -126,9 +126,9 @@ fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
         }
         let nothing = ByParticipant::new();
         for (id, round) in std::mem::take(&mut waiting) {
-            let silent = round.expected_senders().broadcasts.is_empty();
+            let expects_no_broadcasts = round.expected_senders().broadcasts.is_empty();
             let private_messages = &messages.remove(&id).unwrap_or_default();
-            let broadcasts = if silent { &nothing } else { &broadcasts };
+            let broadcasts = if expects_no_broadcasts { &nothing } else { &broadcasts };
             match round.finish(&RoundInput { broadcasts, private_messages })? {
                 RoundOutcome::Continue(round, output) => {
                     waiting.insert(id, round);

@@ -226,7 +226,7 @@ impl Follower {
     }
 
     /// Records that a snapshot was written at the current head.
-    pub(crate) const fn saved(&mut self) {
+    pub(crate) const fn snapshot_written(&mut self) {
         self.snapshot_end = self.head().position;
     }
 
@@ -340,7 +340,7 @@ impl Follower {
         }
         self.roots.push(recorded.head.leaf);
         if recorded.events.iter().any(|(_, event)| changes_witnesses(event)) {
-            self.witness_progress.forget();
+            self.witness_progress.clear();
         }
         Ok(())
     }
@@ -386,11 +386,11 @@ impl Follower {
     /// Returns how many entries a majority of witnesses have cosigned.
     pub(crate) fn accept_checkpoint(
         &mut self,
-        counting: &WitnessedCheckpoint,
+        checkpoint: &WitnessedCheckpoint,
         now: Timestamp,
     ) -> Result<u64, FollowError> {
         self.check_running()?;
-        self.witness_progress.note(counting.head().size, counting.cosigners(), now);
+        self.witness_progress.note(checkpoint.head().size, checkpoint.cosigners(), now);
         // An overlap of 1 is a majority: any two majorities have a witness in common.
         let majority = self.replayed.audited.state().governance.in_force()?.cosignatures(1);
         Ok(self.witness_progress.size(majority))
@@ -444,7 +444,7 @@ impl Follower {
 
     /// Fails if an earlier write to the log copy has failed.
     pub const fn check_writable(&self) -> Result<(), LogCopyError> {
-        self.copy.running()
+        self.copy.check_writable()
     }
 
     /// Halts the follower until the next restart. Call it when the in-memory state can't be

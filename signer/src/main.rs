@@ -231,10 +231,10 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;
     let listener = Server::bind(config.listen, tls, servers, Limits::default())?;
     tracing::info!(address = %listener.address()?, "listening");
-    let stopper = listener.stopper();
+    let shutdown_handle = listener.shutdown_handle();
     thread::spawn(move || {
         if signals.forever().next().is_some() {
-            stopper.stop();
+            shutdown_handle.stop();
         }
     });
     listener.run(&|body| {
@@ -242,7 +242,7 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
         // Exit after a failed write. The supervisor keeps restarting the signer until the disk has
         // space.
         if signer.check_writable().is_err() {
-            listener.stopper().stop();
+            listener.shutdown_handle().stop();
         }
         response
     });

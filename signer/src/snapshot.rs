@@ -51,7 +51,7 @@ pub(crate) fn write_if_due(directory: &Path, sealer: &Sealer, follower: &mut Fol
         return;
     }
     match write(directory, sealer, follower) {
-        Ok(()) => follower.saved(),
+        Ok(()) => follower.snapshot_written(),
         Err(error) => tracing::warn!(%error, "can't write a snapshot; the next start will be slower"),
     }
 }

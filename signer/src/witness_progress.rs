@@ -40,7 +40,7 @@ impl WitnessProgress {
     }
 
     /// Discards all cosignatures. Call it when the witnesses or the log's keys change.
-    pub fn forget(&mut self) {
+    pub fn clear(&mut self) {
         self.newest.clear();
     }
 

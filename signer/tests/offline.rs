@@ -15,9 +15,9 @@ use std::{
 const MNEMONIC: &str =
     "legal winner thank year wave sausage worth useful legal winner thank yellow";
 /// The escape sequence that switches to the terminal's alternate screen.
-const OPEN_SECOND_SCREEN: &str = "\x1b[?1049h";
+const ENTER_ALTERNATE_SCREEN: &str = "\x1b[?1049h";
 /// Clears the screen and the scrollback, then leaves the alternate screen.
-const WIPE_SECOND_SCREEN: &str = "\x1b[2J\x1b[3J\x1b[?1049l";
+const WIPE_ALTERNATE_SCREEN: &str = "\x1b[2J\x1b[3J\x1b[?1049l";
 
 /// Runs the command with `redirection` appended, and types `words` at the prompt. Returns
 /// everything written to the terminal.
@@ -48,12 +48,12 @@ fn restore(words: &str, redirection: &str) -> String {
 }
 
 #[test]
-fn typed_words_are_wiped_from_the_terminal() {
+fn a_typed_mnemonic_is_wiped_from_the_terminal() {
     let mistyped = MNEMONIC.replace("yellow", "yelow");
     for (words, result) in [(MNEMONIC, "fingerprint "), (mistyped.as_str(), "word 12 is not")] {
         let shown = restore(words, "");
-        let (before, rest) = shown.split_once(OPEN_SECOND_SCREEN).unwrap();
-        let (wiped, after) = rest.split_once(WIPE_SECOND_SCREEN).unwrap();
+        let (before, rest) = shown.split_once(ENTER_ALTERNATE_SCREEN).unwrap();
+        let (wiped, after) = rest.split_once(WIPE_ALTERNATE_SCREEN).unwrap();
         assert!(wiped.contains(words), "{shown:?}");
         assert!(!before.contains("sausage") && !after.contains("sausage"), "{shown:?}");
         assert!(after.contains(result), "{shown:?}");
@@ -61,7 +61,7 @@ fn typed_words_are_wiped_from_the_terminal() {
 }
 
 #[test]
-fn words_are_not_asked_for_if_the_output_is_redirected() {
+fn the_mnemonic_prompt_is_refused_if_the_output_is_redirected() {
     let shown = restore(MNEMONIC, " | cat");
     assert!(shown.contains("don't redirect the output"), "{shown:?}");
 }

@@ -26,9 +26,9 @@ use strongroom_signer::{
 const PASSPHRASE: &str = "canary-passphrase-7f3a";
 
 /// Runs the binary in `home` with these arguments and `--config signer.toml`.
-fn run(home: &Path, words: &[&str]) -> Output {
+fn run(home: &Path, arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_strongroom-signer"))
-        .args(words)
+        .args(arguments)
         .args(["--config", "signer.toml"])
         .current_dir(home)
         .output()
@@ -44,7 +44,7 @@ fn setup(home: &Path, name: &str, mode: u32) -> Output {
 }
 
 /// The process's stdout followed by its stderr.
-fn told(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
 
@@ -54,18 +54,18 @@ fn setup_writes_the_enrollment_file_of_a_configured_signer() {
     // Simulate an earlier run that failed and left an empty enrollment file.
     fs::write(home.path().join("zurich-1.enrollment"), "").unwrap();
     let output = run(home.path(), &["setup", "zurich-1", "--address", "zurich.example:4000"]);
-    assert!(output.status.success(), "{}", told(&output));
+    assert!(output.status.success(), "{}", output_text(&output));
     let enrollment_file = fs::read(home.path().join("zurich-1.enrollment")).unwrap();
     let enrollment_file: serde_json::Value = serde_json::from_slice(&enrollment_file).unwrap();
     assert_eq!(enrollment_file["address"], "zurich.example:4000");
     let enrollment: Enrollment = serde_json::from_value(enrollment_file["signer"].clone()).unwrap();
-    assert!(told(&output).contains(&enrollment.fingerprint().unwrap()), "{}", told(&output));
+    assert!(output_text(&output).contains(&enrollment.fingerprint().unwrap()), "{}", output_text(&output));
     let config = Config::read(&home.path().join("signer.toml")).unwrap();
     assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
     let passphrase = read_secret(&home.path().join("signer.passphrase")).unwrap();
     let (identity, _) = Identity::open(&config.data, &passphrase).unwrap();
     assert_eq!(identity.signer(), enrollment.signer);
-    assert!(!told(&output).contains(std::str::from_utf8(passphrase.expose()).unwrap()));
+    assert!(!output_text(&output).contains(std::str::from_utf8(passphrase.expose()).unwrap()));
 }
 
 #[test]
@@ -73,21 +73,21 @@ fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
     let home = tempfile::tempdir().unwrap();
     let exposed = setup(home.path(), "first", 0o644);
     assert!(!exposed.status.success());
-    assert!(told(&exposed).contains("chmod 600"), "{}", told(&exposed));
+    assert!(output_text(&exposed).contains("chmod 600"), "{}", output_text(&exposed));
     assert_eq!(fs::read_dir(home.path().join("data")).unwrap().count(), 0);
     assert!(setup(home.path(), "first", 0o600).status.success());
     let second = setup(home.path(), "second", 0o600);
     assert!(!second.status.success());
-    assert!(told(&second).contains("already exists"), "{}", told(&second));
+    assert!(output_text(&second).contains("already exists"), "{}", output_text(&second));
     assert!(!home.path().join("second.enrollment").exists());
-    assert!(!(told(&second) + &told(&exposed)).contains(PASSPHRASE));
+    assert!(!(output_text(&second) + &output_text(&exposed)).contains(PASSPHRASE));
 }
 
 /// The server's key can be rotated, but the genesis hash is pinned only once.
 #[test]
 fn only_the_servers_key_can_be_pinned_again() {
     let home = tempfile::tempdir().unwrap();
-    let succeeds = |words: &[&str]| run(home.path(), words).status.success();
+    let succeeds = |arguments: &[&str]| run(home.path(), arguments).status.success();
     let servers = PinnedServers::new(&home.path().join("data"));
     let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
     let renewed = TlsPublicKey([3; 32]);

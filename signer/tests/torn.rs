@@ -27,7 +27,7 @@ use strongroom_signer::{
 const ENTRIES: usize = 180;
 
 /// The recorded files, and a scratch directory in which to open truncated versions of them.
-struct Life {
+struct RecordedFiles {
     /// The log copy, with two lines per entry: the entry and its payload.
     copy: Vec<u8>,
     journal: Vec<u8>,
@@ -40,7 +40,7 @@ fn recorded(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/life").join(name)).unwrap()
 }
 
-impl Life {
+impl RecordedFiles {
     fn load() -> Self {
         let copy = recorded("log.jsonl");
         let journal = recorded("journal");
@@ -118,7 +118,7 @@ impl Life {
 /// log.
 #[test]
 fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
-    let life = Life::load();
+    let life = RecordedFiles::load();
     // Each start replays the log from the beginning, so quick runs sample the prefixes. The next
     // test covers all of them, using snapshots.
     for (end, head) in life.ends.iter().step_by(repetitions::part_or_all(9, 1)) {
@@ -129,7 +129,7 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 
 #[test]
 fn continuing_from_snapshots_equals_applying_every_entry() {
-    let life = Life::load();
+    let life = RecordedFiles::load();
     let written =
         |follower: &Follower| serde_json::to_string(follower.replayed().unwrap()).unwrap();
     let mut snapshot: Option<String> = None;
@@ -149,7 +149,7 @@ fn continuing_from_snapshots_equals_applying_every_entry() {
 fn an_incomplete_last_record_of_the_log_copy_is_removed() {
     // Each of about a thousand truncations replays the log. Only the last record affects the
     // result, so a short log is enough.
-    let life = Life::load().first(30);
+    let life = RecordedFiles::load().first(30);
     let (before, end, head) = life.last();
     for cut in before..end {
         assert_eq!(life.follow(&life.copy[..cut], head).unwrap(), head, "cut at byte {cut}");
@@ -173,7 +173,7 @@ fn an_incomplete_last_record_of_the_log_copy_is_removed() {
 
 /// Opens a journal with these bytes. Returns the number of records, and the file's length after any
 /// torn write has been removed.
-fn records(life: &Life, bytes: &[u8]) -> Result<(usize, usize), JournalError> {
+fn records(life: &RecordedFiles, bytes: &[u8]) -> Result<(usize, usize), JournalError> {
     let path = life.file("journal", bytes);
     let opened = Journal::open::<serde_json::Value>(&path)?;
     let kept = std::fs::metadata(&path).unwrap().len();
@@ -182,10 +182,10 @@ fn records(life: &Life, bytes: &[u8]) -> Result<(usize, usize), JournalError> {
 
 #[test]
 fn a_truncated_journal_keeps_its_complete_writes() {
-    let life = Life::load();
+    let life = RecordedFiles::load();
     let lines: Vec<&[u8]> = life.journal.split_inclusive(|byte| *byte == b'\n').collect();
     // The number of lines that follow this one in the same write.
-    let follows = |line: &[u8]| -> usize {
+    let remaining_in_write = |line: &[u8]| -> usize {
         let text = std::str::from_utf8(line).unwrap();
         text.split(' ').nth(3).unwrap().parse().unwrap()
     };
@@ -200,7 +200,7 @@ fn a_truncated_journal_keeps_its_complete_writes() {
     for line in &lines {
         at += line.len();
         number += 1;
-        if follows(line) == 0 {
+        if remaining_in_write(line) == 0 {
             complete_writes = (number, at);
             if number >= 30 {
                 line_to_cut.get_or_insert((at - line.len(), at, number));
@@ -224,7 +224,7 @@ fn a_truncated_journal_keeps_its_complete_writes() {
 /// write.
 #[test]
 fn a_journal_changed_before_its_last_write_does_not_open() {
-    let life = Life::load();
+    let life = RecordedFiles::load();
     let end = life.journal.len();
     for place in (0..end * 9 / 10).step_by(end / 97) {
         let mut bytes = life.journal.clone();

@@ -79,7 +79,7 @@ impl Default for Settings {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Who {
-    Anybody,
+    Public,
     /// Any authenticated caller.
     Callers,
     /// Users in a browser.
@@ -124,8 +124,8 @@ impl Permission {
         }
     }
 
-    pub const fn anybody() -> Self {
-        Self::new(Who::Anybody)
+    pub const fn public() -> Self {
+        Self::new(Who::Public)
     }
 
     /// Any authenticated caller, including service accounts.
@@ -194,20 +194,20 @@ impl Authorization {
     ) -> Self {
         let mut permissions: BTreeMap<_, _> = permissions.into_iter().collect();
         if settings.public_entries {
-            permissions.insert(READ_ENTRIES, Permission::anybody());
+            permissions.insert(READ_ENTRIES, Permission::public());
         }
         Self { settings, permissions }
     }
 
     /// Whether an unauthenticated caller may use the operation.
-    pub fn permits_anybody(&self, operation: &str) -> bool {
-        self.permissions.get(operation).is_some_and(|permission| permission.who == Who::Anybody)
+    pub fn is_public(&self, operation: &str) -> bool {
+        self.permissions.get(operation).is_some_and(|permission| permission.who == Who::Public)
     }
 
     /// Whether the caller may use the operation now, without another step-up.
     pub fn permits(&self, caller: &Caller, operation: &str) -> bool {
         let Some(permission) = self.permissions.get(operation) else { return false };
-        if permission.who == Who::Anybody {
+        if permission.who == Who::Public {
             return true;
         }
         if permission.who == Who::AnyKind {

@@ -81,7 +81,7 @@ fn table() -> String {
         if routes.is_empty() {
             routes.push("`propose` with this subject".to_owned());
         }
-        let anybody = if authorization.permits_anybody(operation.name) { "yes" } else { "·" };
+        let anybody = if authorization.is_public(operation.name) { "yes" } else { "·" };
         let cells = Role::ALL.map(|role| cell(&authorization, role, operation.name));
         let name = operation.name;
         let routes = routes.join(", ");
@@ -156,7 +156,7 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
             let changes = has_post || operation.permission.changes;
             let is_allowed = !changes || own.contains(&name) || harmless.contains(&name);
             let may = authorization.permits(&guest, name);
-            assert!(is_allowed || authorization.permits_anybody(name) || !may, "{role:?}: {name}");
+            assert!(is_allowed || authorization.is_public(name) || !may, "{role:?}: {name}");
         }
         assert!(authorization.permits(&guest, "read-governance"), "{role:?}");
     }
@@ -171,13 +171,13 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
     let without_roles = caller(session(Some(NOW)), []);
     for operation in TABLE.iter() {
         let may = authorization.permits(&without_roles, operation.name);
-        let may_anybody = authorization.permits_anybody(operation.name);
+        let is_public = authorization.is_public(operation.name);
         let asks_who_they_are = ["read-me", "ask-graphql"].contains(&operation.name);
         // In a session, users may also do what concerns the session itself.
         let own_endings = ["session", "sessions", "passkey", "up", "codes"];
         let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("-{word}")));
         let own = own || operation.name == "enroll";
-        assert_eq!(may, may_anybody || asks_who_they_are || own, "{}", operation.name);
+        assert_eq!(may, is_public || asks_who_they_are || own, "{}", operation.name);
     }
     let initiator = caller(token(), [Role::Initiator]);
     assert!(!authorization.permits(&initiator, "no-such-operation"));
@@ -260,7 +260,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
     let mut reached = BTreeSet::new();
     for operation in TABLE.iter() {
         let name = operation.name;
-        if !authorization.permits_anybody(name) && authorization.permits(&limited, name) {
+        if !authorization.is_public(name) && authorization.permits(&limited, name) {
             assert!(authorization.permits(&free, name), "{name}");
             reached.insert(name);
         }

@@ -25,7 +25,7 @@ use self::{breadth::Breadth, subscription::Connection};
 use crate::{
     access::network_of,
     caller::Caller,
-    concurrency::{ConcurrencyLimiter, Holder},
+    concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
     failure::Failure,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
@@ -89,7 +89,7 @@ pub async fn subscribe(
 ) -> Result<Response, Problem> {
     // A place is taken only when the token comes. If there is none, the client needn't send it.
     graph.limiter.require_free_slot()?;
-    let stranger = graph.strangers.take(Holder::Stranger(network_of(from)))?;
+    let stranger = graph.strangers.take(SlotOwner::Stranger(network_of(from)))?;
     let upgrade =
         upgrade.max_message_size(64 * 1024).protocols(async_graphql::http::ALL_WEBSOCKET_PROTOCOLS);
     Ok(upgrade.on_upgrade(move |socket| async move {

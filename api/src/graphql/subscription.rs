@@ -24,7 +24,7 @@ use super::{Graph, error};
 use crate::{
     application::{Application, views},
     caller::Caller,
-    concurrency::{Holder, Slot},
+    concurrency::{SlotOwner, Slot},
     failure::Failure,
     rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},
@@ -112,7 +112,7 @@ impl Connection {
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
         let presented = token.ok_or(Failure::Unauthenticated)?;
         let caller = self.0.graph.sign_in.by_token(&presented).await?;
-        let slot = self.0.graph.limiter.take(Holder::Caller(caller.user))?;
+        let slot = self.0.graph.limiter.take(SlotOwner::Caller(caller.user))?;
         let _ = self.0.admission.set((presented, slot));
         self.0.introduced.notify_one();
         Ok(())

@@ -17,7 +17,7 @@ use crate::{
     access::network_of,
     application::{Application, MAX_PSBT_BYTES},
     caller::{Caller, Credential},
-    concurrency::Holder,
+    concurrency::SlotOwner,
     failure::Failure,
     sign_in::{
         CurrentSession, Peer, PresentedToken,
@@ -39,8 +39,8 @@ pub async fn check(
     let authorization = shared.application.authorization();
     let load = authorization.load(operation);
     // A slot is dropped, and so free again, when the response is there.
-    if authorization.permits_anybody(operation) {
-        let _slot = shared.rates.slot(load, Holder::Stranger(network_of(peer.0)))?;
+    if authorization.is_public(operation) {
+        let _slot = shared.rates.slot(load, SlotOwner::Stranger(network_of(peer.0)))?;
         return Ok(next.run(request).await);
     }
     // An attacker who guesses tokens or signatures is soon told only that there were too many

@@ -19,7 +19,7 @@ use crate::{
     access::network_of,
     authorization::LoadShedding,
     caller::Caller,
-    concurrency::{ConcurrencyLimiter, Holder, Slot},
+    concurrency::{ConcurrencyLimiter, SlotOwner, Slot},
     config::Limits,
     failure::Failure,
 };
@@ -76,7 +76,7 @@ impl RateLimits {
         load: LoadShedding,
         caller: &Caller,
     ) -> Result<Option<Slot>, Failure> {
-        let slot = self.slot(load, Holder::Caller(caller.user))?;
+        let slot = self.slot(load, SlotOwner::Caller(caller.user))?;
         if slot.is_some() {
             self.take(caller)?;
         }
@@ -84,11 +84,11 @@ impl RateLimits {
     }
 
     /// `None`: the operation is served under any load.
-    pub(super) fn slot(&self, load: LoadShedding, holder: Holder) -> Result<Option<Slot>, Failure> {
+    pub(super) fn slot(&self, load: LoadShedding, owner: SlotOwner) -> Result<Option<Slot>, Failure> {
         match load {
             LoadShedding::NeverRefused => Ok(None),
-            LoadShedding::BeforeOthers => self.under_way.take_with_priority(holder).map(Some),
-            LoadShedding::MayBeRefused => self.under_way.take(holder).map(Some),
+            LoadShedding::BeforeOthers => self.under_way.take_with_priority(owner).map(Some),
+            LoadShedding::MayBeRefused => self.under_way.take(owner).map(Some),
         }
     }
 }

@@ -58,7 +58,7 @@ fn of_projections(operation: &str) -> impl Iterator<Item = (&'static str, String
     })
 }
 
-const ANYBODY: Permission = Permission::anybody();
+const PUBLIC: Permission = Permission::public();
 const SESSION: Permission = Permission::sessions();
 const READER: Permission = Permission::reading(READERS);
 const ALL_ROLES: Permission = Permission::reading(&Role::ALL);
@@ -69,22 +69,22 @@ type Other = (&'static str, Permission, &'static [(&'static str, &'static str)])
 /// The operations that aren't rows of [`OPERATIONS`].
 static OTHERS: &[Other] = &[
     // These say nothing about custody: checkpoints and tiles are only hashes.
-    ("read-health", ANYBODY.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
-    ("read-readiness", ANYBODY, &[("GET", "/readyz")]),
-    ("read-openapi", ANYBODY, &[("GET", "/api/v1/openapi.json")]),
+    ("read-health", PUBLIC.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
+    ("read-readiness", PUBLIC, &[("GET", "/readyz")]),
+    ("read-openapi", PUBLIC, &[("GET", "/api/v1/openapi.json")]),
     (
         "open-page",
-        ANYBODY.under_load(LoadShedding::BeforeOthers),
+        PUBLIC.under_load(LoadShedding::BeforeOthers),
         &[("GET", "/sign-in"), ("GET", "/enroll"), ("GET", "/static/{name}")],
     ),
     // It responds to nothing before `connection_init` brings a token.
-    ("open-graphql-socket", ANYBODY, &[("GET", "/graphql")]),
-    ("read-checkpoint-note", ANYBODY, &[("GET", "/checkpoint")]),
-    ("read-tile", ANYBODY, &[("GET", "/tile/{level}/{*index}")]),
+    ("open-graphql-socket", PUBLIC, &[("GET", "/graphql")]),
+    ("read-checkpoint-note", PUBLIC, &[("GET", "/checkpoint")]),
+    ("read-tile", PUBLIC, &[("GET", "/tile/{level}/{*index}")]),
     // The caller isn't known yet.
     (
         "sign-in",
-        ANYBODY.under_load(LoadShedding::BeforeOthers),
+        PUBLIC.under_load(LoadShedding::BeforeOthers),
         &[
             ("POST", "/api/v1/sign-in/passkey"),
             ("POST", "/api/v1/sign-in/passkey/finish"),

@@ -80,7 +80,7 @@ impl SignIn {
     /// Returns [`UNKNOWN_USER`] if no user has the name.
     async fn user_named(&self, name: &str) -> Result<UserId, Failure> {
         let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
-        Ok(owner.map_or(NOBODY, |owner| owner.value))
+        Ok(owner.map_or(UNKNOWN_USER, |owner| owner.value))
     }
 
     /// The key of the value that says whose sign-in name this is. An attacker who reads the
@@ -91,4 +91,4 @@ impl SignIn {
 }
 
 /// The id for names without an account. No user has it.
-const NOBODY: UserId = UserId(uuid::Uuid::nil());
+const UNKNOWN_USER: UserId = UserId(uuid::Uuid::nil());

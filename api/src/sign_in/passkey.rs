@@ -220,7 +220,7 @@ mod tests {
     use strongroom_service::state::StateError;
 
     #[tokio::test]
-    async fn no_alert_is_about_a_passkey_of_somebody_who_left() {
+    async fn a_former_users_passkey_raises_no_alert() {
         let directory = tempfile::tempdir().unwrap();
         let (state, sealer) = crate::test_state(directory.path()).await;
         let parts = SignInParts {

@@ -7,7 +7,7 @@ use strongroom_domain::Amount;
 
 /// The reason given for rejecting a rebasing token such as stETH. Its transfers move shares, so the
 /// amount received can differ from the logged one by a wei, and balances grow without any transfer.
-pub(crate) const HAS_SHARES: &str = "its balances are shares of a pool, so they never agree with the log. Admit a form \
+pub(crate) const REBASING_TOKEN: &str = "its balances are shares of a pool, so they never agree with the log. Admit a form \
                                      whose balances stay the same, such as wstETH for stETH";
 
 /// Parses an untrusted number of 1 to 64 hex digits. Returns `None` if it is malformed.

@@ -29,11 +29,11 @@ pub(crate) async fn serve(responses: Responses) -> Endpoint {
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let request = read(&mut stream).await;
+            let request = read_request(&mut stream).await;
             let response = responses.iter().find(|(text, _)| request.contains(text));
             let response = response.map(|(_, response)| response.clone());
             let status = if response.is_some() { "200 OK" } else { "404 Not Found" };
-            let body = wrap(&request, response.unwrap_or_default()).to_string();
+            let body = json_rpc_envelope(&request, response.unwrap_or_default()).to_string();
             let length = body.len();
             let head =
                 format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}");
@@ -45,7 +45,7 @@ pub(crate) async fn serve(responses: Responses) -> Endpoint {
 }
 
 /// Reads one complete HTTP request, including its body.
-async fn read(stream: &mut TcpStream) -> String {
+async fn read_request(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     loop {
         assert_ne!(stream.read_buf(&mut bytes).await.unwrap(), 0, "the request is incomplete");
@@ -60,7 +60,7 @@ async fn read(stream: &mut TcpStream) -> String {
 
 /// Wraps `response` in a JSON-RPC envelope. A request without an `id` is a REST call, and gets the
 /// bare response.
-fn wrap(request: &str, response: Value) -> Value {
+fn json_rpc_envelope(request: &str, response: Value) -> Value {
     let (_, body) = request.split_once("\r\n\r\n").unwrap();
     let call: Value = serde_json::from_str(body).unwrap_or_default();
     let id = &call["id"];
@@ -102,7 +102,7 @@ fn admitted(asset: &str, id: &str) -> (Asset, Tokens) {
 /// Several nodes can share one URL, and some may lag. If an incomplete block were accepted instead
 /// of retried, its deposits would never be credited.
 #[tokio::test]
-async fn a_block_counts_only_if_the_node_has_everything_in_it() {
+async fn an_incomplete_block_is_not_accepted() {
     let hash = "ab".repeat(32);
     let tron = json!({
         "blockID": format!("{}2b6653dc", "0".repeat(56)),
@@ -120,8 +120,8 @@ async fn a_block_counts_only_if_the_node_has_everything_in_it() {
         ),
     ] {
         let result = block_5(network, responses).await;
-        let is_later = matches!(result, Ok(None) | Err(NodeError::Unavailable { .. }));
-        assert!(is_later, "{network}: {result:?}");
+        let is_retryable = matches!(result, Ok(None) | Err(NodeError::Unavailable { .. }));
+        assert!(is_retryable, "{network}: {result:?}");
     }
 }
 
@@ -164,7 +164,7 @@ fn evm_receipt(number: u8) -> Value {
 /// If `eth_getBlockReceipts` fails or is incomplete, the client falls back to individual receipts.
 /// If those are missing too, it reports the block as not yet available.
 #[tokio::test]
-async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
+async fn missing_evm_receipts_never_lose_a_deposit() {
     let (usdc, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
     let receipts = || [1, 2, 3].map(evm_receipt);
     let refused = json!({ "code": -32_000, "message": "query returned more than 10000 results" });
@@ -199,8 +199,8 @@ async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
                 .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place))
                 .collect::<Vec<_>>()
         });
-        let coins = (Network::ETHEREUM.native_asset(), 5, format!("{:064x}", 2));
-        let expected = vec![coins, (usdc, 7, format!("{:064x}#0", 3))];
+        let native_deposit = (Network::ETHEREUM.native_asset(), 5, format!("{:064x}", 2));
+        let expected = vec![native_deposit, (usdc, 7, format!("{:064x}#0", 3))];
         assert_eq!(arrivals, is_read.then_some(expected), "{block_receipts}");
     }
 }
@@ -235,7 +235,7 @@ fn evm_balances(response: Value) -> Responses {
 /// numeric result of a shares query identifies one. A node failure is an error rather than a
 /// verdict.
 #[tokio::test]
-async fn a_token_with_shares_is_recognized_by_any_number() {
+async fn any_numeric_shares_result_identifies_a_rebasing_token() {
     let fails = |message: &str| json!({ "code": -32_000, "message": message });
     for (response, expected) in [
         (json!(format!("0x{:064x}", 7)), Some(true)),
@@ -285,7 +285,7 @@ fn starknet_balances(response: Value) -> Responses {
 /// an attacker who mints 2^130 items to a client's address could block all reconciliation and
 /// proofs of reserves.
 #[tokio::test]
-async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
+async fn an_unreadable_token_balance_affects_only_that_token() {
     let evm = evm_balances;
     let starknet = starknet_balances;
     let fails = |code: i64| json!({ "code": code, "message": "out of gas" });
@@ -361,7 +361,7 @@ async fn a_scan_of_balances_reports_its_progress() {
 
 /// Otherwise worthless testnet funds would be credited as mainnet deposits.
 #[tokio::test]
-async fn a_node_of_a_testnet_is_refused() {
+async fn a_testnet_node_is_refused_for_mainnet() {
     let tron = json!({ "blockID": format!("{}cd8690dc", "0".repeat(56)) });
     for (network, request, response) in [
         (Network::SOLANA, "getGenesisHash", json!("EtWTRABZaYq6iMfeYKouRu166VU2xqa1wcaWoxPkrZBG")),
@@ -377,7 +377,7 @@ async fn a_node_of_a_testnet_is_refused() {
 /// Solana nodes return the same error for a skipped slot and for a block that they don't have. Only
 /// the next block's `parentSlot` distinguishes the two.
 #[tokio::test]
-async fn a_slot_has_no_block_only_if_the_next_block_says_so() {
+async fn a_slot_counts_as_skipped_only_if_the_next_block_confirms_it() {
     for (parent, is_skipped) in [(4, true), (6, false)] {
         let next = json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": parent });
         let skipped = json!({ "code": -32_007, "message": "Slot 5 was skipped, or missing" });

@@ -11,14 +11,14 @@ pub(crate) enum Verdict {
     /// The node already has the transaction.
     Known,
     /// The node rejected the transaction for this reason.
-    No(RejectionReason),
+    Rejected(RejectionReason),
 }
 
 impl Verdict {
     pub(crate) fn with_message(self, message: &str) -> BroadcastOutcome {
         match self {
             Self::Known => BroadcastOutcome::AlreadyKnown,
-            Self::No(reason) => {
+            Self::Rejected(reason) => {
                 BroadcastOutcome::Rejected(BroadcastRejection { reason, message: shorten(message) })
             }
         }

@@ -53,7 +53,7 @@ impl MessageScheme for Bitcoin {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn spellings(&self, sender: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+    fn candidate_encodings(&self, sender: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
         if Chain::for_network(sender.network).is_ok_and(|chain| chain.cash) {
             cash::message_signatures(signature)
         } else {
@@ -136,7 +136,7 @@ fn verify_simple(challenge: ScriptBuf, text: &str, signature: &str) -> Option<()
     let interpreter =
         Interpreter::from_txdata(challenge, &empty, &witness, sequence, LockTime::ZERO).ok()?;
     let is_valid = |signed: &KeySigPair| {
-        covers_everything(signed)
+        has_sighash_all(signed)
             && interpreter.verify_sig(&*SECP, &transaction, 0, &prevouts, signed)
     };
     let mut conditions = interpreter.iter_custom(Box::new(is_valid));
@@ -145,7 +145,7 @@ fn verify_simple(challenge: ScriptBuf, text: &str, signature: &str) -> Option<()
 
 /// BIP 322, "Verification Process": signatures must have the sighash type `ALL`, or on Taproot the
 /// default.
-fn covers_everything(signed: &KeySigPair) -> bool {
+fn has_sighash_all(signed: &KeySigPair) -> bool {
     match signed {
         KeySigPair::Ecdsa(_, signature) => signature.sighash_type == EcdsaSighashType::All,
         KeySigPair::Schnorr(_, signature) => {

@@ -258,7 +258,7 @@ fn bump_single_key(
     let unsigned = match stuck.returns {
         None => {
             let earlier = parse(stuck.payment()?)?;
-            replace(&earlier, owns, stuck.pays_less(), bumped(bump, earlier.rate()))?
+            replace(&earlier, owns, stuck.subtracts_fee(), bumped(bump, earlier.rate()))?
         }
         Some(ReturnPurpose::Cancellation) => {
             // Double-spends the payment's inputs to our change address, so only one can confirm.
@@ -295,7 +295,7 @@ fn bump_multisig(
         multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)?
     } else {
         let earlier = parse(stuck.payment()?)?;
-        multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), bumped(bump, earlier.rate()))?
+        multisig::replace(&earlier, owns, CHANGE, stuck.subtracts_fee(), bumped(bump, earlier.rate()))?
     };
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),

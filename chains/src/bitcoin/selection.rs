@@ -91,7 +91,7 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
         request.keep.iter().map(|utxo| (&utxo.outpoint, utxo)).collect();
     let mut candidates = candidates(request).into_iter();
-    let mut refusal = None;
+    let mut fee_error = None;
     loop {
         let mut amounts = inputs.values().map(|utxo| utxo.amount);
         let available = amounts.try_fold(Amount::ZERO, Amount::checked_add);
@@ -107,13 +107,13 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
             }
             let over = SelectionError::AboveMaxFee { fee: amount(fee), max_fee: request.max_fee };
             if change.is_some() {
-                return Err(refusal.unwrap_or(over));
+                return Err(fee_error.unwrap_or(over));
             }
-            refusal.get_or_insert(over);
+            fee_error.get_or_insert(over);
         }
         let Some(utxo) = candidates.next() else {
             let needed = amount(needed);
-            return Err(refusal.unwrap_or(SelectionError::Insufficient { available, needed }));
+            return Err(fee_error.unwrap_or(SelectionError::Insufficient { available, needed }));
         };
         inputs.insert(&utxo.outpoint, utxo);
     }

@@ -98,8 +98,8 @@ impl ChainFamily for Cardano {
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
-        let Paid { payments, lovelace_with_tokens, total } =
-            Paid::from_transaction(context, chain, &transaction)?;
+        let OutputSummary { payments, lovelace_with_tokens, total } =
+            OutputSummary::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
         if add_up(spent_amounts)? != total {
@@ -206,7 +206,7 @@ fn sign(
 }
 
 /// A summary of a transaction's outputs.
-struct Paid {
+struct OutputSummary {
     /// The payments, excluding change and `lovelace_with_tokens`.
     payments: Vec<Payment>,
     /// The ADA that accompanies a token payment.
@@ -215,7 +215,7 @@ struct Paid {
     total: AssetAmounts,
 }
 
-impl Paid {
+impl OutputSummary {
     fn from_transaction(
         context: &WalletContext<'_>,
         chain: &Chain,

@@ -154,7 +154,7 @@ pub(super) fn min_payment(to: &[u8]) -> Result<u64, TransactionError> {
 /// Returns the minimum value of `output`, in lovelace (CIP-55).
 fn min_lovelace(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
     let size = u64::try_from(output.size()?).unwrap_or(u64::MAX);
-    size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(too_much)
+    size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(amount_overflow)
 }
 
 /// Converts an amount to lovelace, saturating at `u64::MAX`, which no wallet can hold.
@@ -162,7 +162,7 @@ fn lovelace(amount: Amount) -> u64 {
     u64::try_from(amount.units()).unwrap_or(u64::MAX)
 }
 
-fn too_much() -> TransactionError {
+fn amount_overflow() -> TransactionError {
     bad("an amount is above 2^64, which no output can have")
 }
 
@@ -171,7 +171,7 @@ fn too_large() -> PlanError {
 }
 
 /// The outputs that pay a transfer's recipients.
-struct Pays {
+struct PaymentOutputs {
     /// Only a batch has more than one.
     outputs: Vec<Output>,
     /// Whether the fee is subtracted from the payment.
@@ -210,25 +210,25 @@ impl<'a> Builder<'a> {
 
     /// Returns the payment outputs for `request`. An ADA payment also carries any tokens in
     /// `moved_utxos`.
-    fn pays(&self, request: &TransferRequest, moved_utxos: &[Utxo]) -> Result<Pays, PlanError> {
+    fn pays(&self, request: &TransferRequest, moved_utxos: &[Utxo]) -> Result<PaymentOutputs, PlanError> {
         if request.is_batch() {
             let output = |withdrawal: &BatchWithdrawal| {
                 let to =
                     address::parse(self.network, withdrawal.destination.as_str()).map_err(bad)?;
-                let lovelace = u64::try_from(withdrawal.amount.units()).map_err(|_| too_much())?;
+                let lovelace = u64::try_from(withdrawal.amount.units()).map_err(|_| amount_overflow())?;
                 Ok::<_, TransactionError>(Output { to, lovelace, tokens: Bundle::new() })
             };
             let outputs = request.withdrawals().iter().map(output).collect::<Result<_, _>>()?;
-            return Ok(Pays { outputs, subtract_fee: false, lovelace_with_token: 0 });
+            return Ok(PaymentOutputs { outputs, subtract_fee: false, lovelace_with_token: 0 });
         }
         let intent = &request.intent;
         let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
-        let amount = u64::try_from(intent.amount.units()).map_err(|_| too_much())?;
+        let amount = u64::try_from(intent.amount.units()).map_err(|_| amount_overflow())?;
         let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_utxos)?;
             let output = Output { to, lovelace: amount, tokens };
-            return Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
+            return Ok(PaymentOutputs { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder with the same encoded size as the real amount.
@@ -236,7 +236,7 @@ impl<'a> Builder<'a> {
         let output = Output { to, lovelace, tokens: [(unit, amount)].into() };
         let lovelace_with_token = min_lovelace(&output, self.tx_params.per_output_byte)?;
         let output = Output { lovelace: lovelace_with_token, ..output };
-        Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token })
+        Ok(PaymentOutputs { outputs: vec![output], subtract_fee, lovelace_with_token })
     }
 
     /// Sums the lovelace and tokens in `utxos`.
@@ -245,7 +245,7 @@ impl<'a> Builder<'a> {
         let mut tokens = Bundle::new();
         let add = |sum: u64, more: Amount| {
             let more = u64::try_from(more.units()).ok();
-            more.and_then(|more| sum.checked_add(more)).ok_or_else(too_much)
+            more.and_then(|more| sum.checked_add(more)).ok_or_else(amount_overflow)
         };
         for utxo in utxos {
             sum = add(sum, utxo.amount)?;
@@ -265,7 +265,7 @@ impl<'a> Builder<'a> {
     fn build(
         &self,
         utxos: &[Utxo],
-        pays: Option<&Pays>,
+        pays: Option<&PaymentOutputs>,
         max_fee: u64,
         max_lost_change: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
@@ -278,14 +278,14 @@ impl<'a> Builder<'a> {
         let draft = self.draft(utxos, paid)?;
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
-            Some(Pays { subtract_fee: true, .. }) => self.out_of_payment(draft, change)?,
-            Some(_) | None => self.out_of_change(
+            Some(PaymentOutputs { subtract_fee: true, .. }) => self.pay_fee_from_payment(draft, change)?,
+            Some(_) | None => self.pay_fee_from_change(
                 draft,
                 change,
                 max_lost_change.saturating_sub(lovelace_with_token),
             )?,
         };
-        let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(too_much)?;
+        let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(amount_overflow)?;
         if cost > max_fee {
             let reason = format!("it costs {cost} lovelace, above the max fee of {max_fee}");
             return Err(PlanError::AboveMaxFee(reason));
@@ -328,11 +328,11 @@ impl<'a> Builder<'a> {
         let CardanoTxParams { per_byte, per_transaction, .. } = *self.tx_params;
         let size = u64::try_from(size).unwrap_or(u64::MAX);
         let fee = size.checked_mul(per_byte).and_then(|fee| fee.checked_add(per_transaction));
-        Ok(fee.ok_or_else(too_much)?)
+        Ok(fee.ok_or_else(amount_overflow)?)
     }
 
     /// Completes `draft`, paying the fee from the change.
-    fn out_of_change(
+    fn pay_fee_from_change(
         &self,
         draft: Transaction,
         change: Output,
@@ -358,7 +358,7 @@ impl<'a> Builder<'a> {
 
     /// Completes `draft`, paying the fee from the payment. The change belongs to other clients, so
     /// it is left intact.
-    fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
+    fn pay_fee_from_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
         let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
         } else if change.lovelace >= min_lovelace(&change, self.tx_params.per_output_byte)? {

@@ -34,12 +34,12 @@ const PER_TRANSACTION: u64 = 155_381;
 /// The minimum fee per byte of the transaction, in lovelace.
 const PER_BYTE: u64 = 44;
 /// The ADA that accompanies the tokens in a payment's output, in lovelace.
-const ALONG: u64 = 1_200_000;
+const TOKEN_OUTPUT_ADA: u64 = 1_200_000;
 
 /// Returns the slot at [`NOW`]. A slot lasts one second.
 fn slot(chain: &Chain) -> u64 {
-    let (first, began) = chain.first_slot;
-    first + NOW.micros() / 1_000_000 - began
+    let (first, first_slot_time) = chain.first_slot;
+    first + NOW.micros() / 1_000_000 - first_slot_time
 }
 
 pub(crate) fn tx_params(network: Network) -> CardanoTxParams {
@@ -81,7 +81,7 @@ fn transaction(context: &WalletContext<'_>, utxos: &[Utxo], pays: Option<&Intent
         if !intent.asset.is_native() {
             let unit = unit_of(context.tokens, intent.asset).unwrap();
             *tokens.get_mut(&unit).unwrap() -= arrives;
-            (paid.lovelace, paid.tokens) = (ALONG, [(unit, arrives)].into());
+            (paid.lovelace, paid.tokens) = (TOKEN_OUTPUT_ADA, [(unit, arrives)].into());
         }
         left -= paid.lovelace;
         outputs.push(paid);
@@ -115,14 +115,14 @@ struct Vectors {
     fee: u64,
     ttl: u64,
     transactions: Vec<Vector>,
-    refused: Vec<Refused>,
+    refused: Vec<RefusedVector>,
 }
 
 /// A transaction as the reference library encodes and signs it.
 #[derive(Deserialize)]
 struct Vector {
     name: String,
-    outputs: Vec<Paid>,
+    outputs: Vec<OutputVector>,
     id: Txid,
     unsigned: Bytes,
     raw: Bytes,
@@ -130,7 +130,7 @@ struct Vector {
 
 /// An output of a [`Vector`].
 #[derive(Deserialize)]
-struct Paid {
+struct OutputVector {
     to: String,
     #[serde(rename = "coins")]
     lovelace: u64,
@@ -139,7 +139,7 @@ struct Paid {
 
 /// A transaction that the parser must refuse.
 #[derive(Deserialize)]
-struct Refused {
+struct RefusedVector {
     name: String,
     unsigned: Bytes,
 }
@@ -159,14 +159,14 @@ fn unit(text: &str) -> Unit {
 }
 
 #[test]
-fn transactions_match_those_of_cardanos_library() {
+fn transactions_match_cardano_serialization_lib() {
     let Vectors { spent, fee, ttl, transactions, refused, .. } = vectors();
     let key = secret().verifying_key().to_bytes();
     let withdrawal = ApprovedWithdrawal::on(Network::CARDANO_PREPROD);
     let sender = withdrawal.wallet_context().sender();
     assert_eq!(transactions.len(), 3);
     for Vector { name, outputs, id, unsigned, raw } in transactions {
-        let output = |Paid { to, lovelace, tokens }| {
+        let output = |OutputVector { to, lovelace, tokens }| {
             let tokens = tokens.iter().map(|(name, amount)| (unit(name), *amount)).collect();
             Output { to: hex::decode(to).unwrap(), lovelace, tokens }
         };
@@ -190,13 +190,13 @@ fn transactions_match_those_of_cardanos_library() {
         assert!(Cardano.assemble(sender, &unsigned, &[]).is_err());
     }
     assert_eq!(refused.len(), 6);
-    for Refused { name, unsigned } in refused {
+    for RefusedVector { name, unsigned } in refused {
         assert!(Transaction::parse(unsigned.as_slice()).is_err(), "{name}");
     }
 }
 
 #[test]
-fn an_address_says_its_network_and_whether_a_script_spends() {
+fn an_address_encodes_its_network_and_payment_credential_type() {
     let addresses = vectors().addresses;
     let own = secret().verifying_key().to_bytes();
     let test = Network::CARDANO_PREPROD;
@@ -220,7 +220,7 @@ fn an_address_says_its_network_and_whether_a_script_spends() {
 /// A device can't derive child keys, so its addresses share the payment key and differ in the
 /// staking part.
 #[test]
-fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
+fn a_device_key_controls_many_distinct_addresses() {
     let own = secret().verifying_key().to_bytes();
     let paths = [AddressPath::OMNIBUS, AddressPath::deposit(1), AddressPath::deposit(2), CHANGE];
     let at = |path| address::at(Network::CARDANO, Protocol::VaultEd25519, &own, path).unwrap();
@@ -246,14 +246,14 @@ fn with_tokens() -> (ApprovedWithdrawal, Vec<Utxo>, [Asset; 2]) {
 }
 
 #[test]
-fn the_ada_beside_a_token_is_a_part_of_its_cost() {
+fn the_ada_sent_with_a_token_counts_toward_the_fee() {
     let (mut withdrawal, utxos, [usdx, other]) = with_tokens();
     withdrawal.reserve(&utxos, 0);
     (withdrawal.intent.asset, withdrawal.intent.amount) = (usdx, Amount::new(250));
     let honest = transaction(&withdrawal.wallet_context(), &utxos, Some(&withdrawal.intent));
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
     let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
-    assert_eq!(decoded.cost, Amount::new((FEE + ALONG).into()));
+    assert_eq!(decoded.cost, Amount::new((FEE + TOKEN_OUTPUT_ADA).into()));
     assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "the inputs are at two addresses");
     let changed = |change: &dyn Fn(&mut Vec<Output>)| {
         let mut outputs = honest.outputs.clone();
@@ -271,7 +271,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
         // More ADA accompanies the token than the max fee allows.
         changed(&|outputs| {
             (outputs[0].lovelace, outputs[1].lovelace) =
-                (ALONG + 1_000_000, outputs[1].lovelace - 1_000_000);
+                (TOKEN_OUTPUT_ADA + 1_000_000, outputs[1].lovelace - 1_000_000);
         }),
         // The change goes to the payee.
         changed(&|outputs| {
@@ -316,7 +316,7 @@ fn planned(
 }
 
 #[test]
-fn a_payment_that_needs_too_many_utxos_says_so() {
+fn a_payment_that_needs_too_many_utxos_fails_as_too_large() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
     withdrawal.intent.amount = Amount::new(105_000_000);
     // Called only for its side effect of approving the modified intent.

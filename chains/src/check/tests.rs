@@ -111,9 +111,9 @@ fn key(protocol: Protocol) -> ActiveKey {
 }
 
 /// Returns a valid address on `network` that doesn't belong to the wallet.
-fn stranger(network: Network) -> Address {
+fn third_party(network: Network) -> Address {
     if network.funds() == FundsModel::NodeBalance {
-        return stranger(network.native_asset().network());
+        return third_party(network.native_asset().network());
     }
     if network.signs() == SignatureKind::Ed25519 {
         let key = hex::decode(ED25519_KEY).unwrap().try_into().unwrap();
@@ -171,7 +171,7 @@ impl ApprovedWithdrawal {
             funds,
             rotation: None,
         };
-        let intent = intent(network, stranger(network), PAID.into(), MAX_FEE.into());
+        let intent = intent(network, third_party(network), PAID.into(), MAX_FEE.into());
         let transfer = Transfer::default();
         let mut withdrawal =
             Self { active_wallet, key, transfer, intent, tokens: Tokens::default() };
@@ -382,10 +382,10 @@ impl ApprovedWithdrawal {
 
     /// Like [`Self::judge`], but the logged fee differs from the transaction's cost by
     /// `fee_offset`.
-    fn judge_for(&mut self, unsigned: Bytes, more: i128) -> Result<CheckedTx, Refusal> {
+    fn judge_with_fee_offset(&mut self, unsigned: Bytes, fee_offset: i128) -> Result<CheckedTx, Refusal> {
         self.approve();
         let attempt = self.attempt(unsigned);
-        let fee = Amount::new(attempt.fee.units().checked_add_signed(more).unwrap());
+        let fee = Amount::new(attempt.fee.units().checked_add_signed(fee_offset).unwrap());
         self.record(AttemptAuthorized { fee, ..attempt });
         self.check()
     }
@@ -436,7 +436,7 @@ fn an_approved_payment_is_permitted() {
 }
 
 #[test]
-fn a_payment_that_includes_the_fee_delivers_the_rest() {
+fn a_payment_with_subtract_fee_delivers_the_remainder() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) = (sats(PAID + MAX_FEE), true);
@@ -498,7 +498,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
 
 /// Many contracts have the same address on several networks, so the chain ID must be checked too.
 #[test]
-fn a_token_payment_counts_on_its_own_network_only() {
+fn a_token_payment_is_valid_only_on_its_own_network() {
     let on = |network| {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
@@ -514,7 +514,7 @@ fn a_token_payment_counts_on_its_own_network_only() {
 }
 
 /// Returns the EIP-1559 transaction `honest` with its call data replaced.
-fn calling(honest: &Bytes, data: Vec<u8>) -> Bytes {
+fn with_call_data(honest: &Bytes, data: Vec<u8>) -> Bytes {
     let mut payment = TxEip1559::decode(&mut &honest.0[1..]).unwrap();
     payment.input = data.into();
     payment.encoded_for_signing().into()
@@ -553,8 +553,8 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
         let nothing = number(0);
         let number_one = number(1);
         let four_words = number(128);
-        let mut with_more_before_address = input.clone();
-        with_more_before_address[4] = 1;
+        let mut dirty_address_padding = input.clone();
+        dirty_address_padding[4] = 1;
         for (what, data) in [
             ("transferFrom", call(0x23b8_72dd, &[from, to, item])),
             ("approve", call(0x095e_a7b3, &[to, item])),
@@ -564,9 +564,9 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("with a byte of data", [&input[..input.len() - 1], &[1], &[0xff; 32]].concat()),
             ("another's item", [&input[..4], to, &input[36..]].concat()),
             ("longer", [input.as_slice(), &[0]].concat()),
-            ("a second encoding", with_more_before_address),
+            ("a second encoding", dirty_address_padding),
         ] {
-            let result = withdrawal.judge(calling(&honest, data));
+            let result = withdrawal.judge(with_call_data(&honest, data));
             assert_eq!(
                 result.unwrap_err().code,
                 ErrorCode::SignerIntentMismatch,
@@ -620,8 +620,8 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
                     // Where only expiry separates attempts, a transaction's conflict key is
                     // specific to that transaction, so it may change.
-                    let is_alone = network.funds() == FundsModel::AccountWithExpiry;
-                    assert!(is_alone || decoded.takes.keys().eq(honest.takes.keys()), "{network}");
+                    let relies_on_expiry = network.funds() == FundsModel::AccountWithExpiry;
+                    assert!(relies_on_expiry || decoded.takes.keys().eq(honest.takes.keys()), "{network}");
                 }
             }
             let cut = Bytes(payment.0[..at].to_vec());
@@ -653,9 +653,9 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
         }
         // The logged fee differs from the transaction's.
         let payment = withdrawal.payment(&approved, &utxos(), NONCE);
-        refused(withdrawal.judge_for(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
+        refused(withdrawal.judge_with_fee_offset(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
         if network.caps_costs() {
-            refused(withdrawal.judge_for(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
+            refused(withdrawal.judge_with_fee_offset(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
         }
         // The fee is above the approved max fee.
         withdrawal.intent.max_fee = Amount::new(1);
@@ -672,14 +672,14 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(MAX_FEE) - i128::try_from(cost).unwrap();
-        assert_eq!(withdrawal.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
-        refused(withdrawal.judge_for(payment, room + 1), ErrorCode::SignerIntentMismatch);
+        assert_eq!(withdrawal.judge_with_fee_offset(payment.clone(), room).is_ok(), !network.caps_costs());
+        refused(withdrawal.judge_with_fee_offset(payment, room + 1), ErrorCode::SignerIntentMismatch);
     }
 }
 
 /// Otherwise a compromised server could evade policy rules that compare addresses as strings.
 #[test]
-fn a_destination_in_another_spelling_is_refused() {
+fn a_non_canonical_destination_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
@@ -729,12 +729,12 @@ fn a_payment_on_another_network_is_refused() {
 /// A forged log lists a third party's address as the wallet's change address. Signers derive
 /// addresses from the key, so a transaction to it is still a payment, and never a cancellation.
 #[test]
-fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
+fn an_address_not_derived_from_the_wallets_key_is_external() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let derived = DerivedAddress { path: CHANGE, account: None };
-        withdrawal.active_wallet.addresses.insert(stranger(network), derived);
+        withdrawal.active_wallet.addresses.insert(third_party(network), derived);
         assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
         let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
         if network.funds() == FundsModel::AccountWithNonce {
@@ -780,18 +780,18 @@ fn a_consolidation_returns_everything_to_the_wallet() {
     let amount = sats(5_000_000);
     withdrawal.intent =
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
-    let joins = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    assert!(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, joins.clone()).is_ok());
+    let consolidation = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+    assert!(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, consolidation.clone()).is_ok());
     refused(
         withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest),
         ErrorCode::SignerIntentMismatch,
     );
-    refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(consolidation), ErrorCode::SignerIntentMismatch);
 }
 
 /// If two attempts of one transfer don't conflict, both could confirm and pay twice.
 #[test]
-fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
+fn an_attempt_that_does_not_conflict_with_a_signed_one_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
@@ -949,8 +949,8 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
             &tx_params,
         )
     };
-    for raising in [None, Some(ReturnPurpose::Cpfp { parent: 1 })] {
-        assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
+    for fee_bump in [None, Some(ReturnPurpose::Cpfp { parent: 1 })] {
+        assert!(matches!(next(fee_bump), Err(PlanError::NotYet(_))), "{fee_bump:?}");
     }
     let cancellation = next(Some(ReturnPurpose::Cancellation)).unwrap();
     let decoded = planner.decode(&withdrawal.wallet_context(), &cancellation.unsigned).unwrap();
@@ -987,7 +987,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
 
 /// A CPFP child and its parent also share the max fee.
 #[test]
-fn a_child_spends_only_the_change_of_its_parent() {
+fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
     let chain = bitcoin::Chain::for_network(network).unwrap();
     let mut withdrawal = ApprovedWithdrawal::on(network);
@@ -1019,7 +1019,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let (result, after) = judge_cpfp(&mut withdrawal, 1, &first_child);
     let uses = result.unwrap().conflict_set.uses;
     assert!(
-        uses.iter().eq(&withdrawal.judge_uses(&first)),
+        uses.iter().eq(&withdrawal.conflict_keys(&first)),
         "a child's conflict set is its parent's UTXOs"
     );
     // The child is attempt 2 itself, which is not a valid parent.
@@ -1039,10 +1039,10 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bump };
     let second_child = cpfp_of(&withdrawal, &first, higher);
     assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
-    let dearer =
+    let replacement_bump =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
     let second =
-        replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, dearer).unwrap();
+        replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, replacement_bump).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
     assert!(withdrawal.check().is_ok(), "a replacement conflicts with the first attempt and its child");
@@ -1081,10 +1081,10 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
         assert!(withdrawal.case().assemble(&[honest]).is_ok(), "{network}");
         let (r, s) = Signature::from_slice(&honest).unwrap().split_scalars();
         let high = Signature::from_scalars(r, -s).unwrap().to_bytes().into();
-        let stranger = SigningKey::from_slice(&[2; 32]).unwrap();
-        let strangers: Signature = stranger.sign_prehash(&hash).unwrap();
-        let strangers = strangers.normalize_s().unwrap_or(strangers).to_bytes().into();
-        for wrong in [high, strangers, sign([7; 32])] {
+        let third_party = SigningKey::from_slice(&[2; 32]).unwrap();
+        let third_party_signature: Signature = third_party.sign_prehash(&hash).unwrap();
+        let third_party_signature = third_party_signature.normalize_s().unwrap_or(third_party_signature).to_bytes().into();
+        for wrong in [high, third_party_signature, sign([7; 32])] {
             assert!(withdrawal.case().assemble(&[wrong]).is_err(), "{network}");
         }
     }
@@ -1188,7 +1188,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
 
 impl ApprovedWithdrawal {
     /// Returns the conflict keys (here, the UTXOs) that `unsigned` consumes.
-    fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
+    fn conflict_keys(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
         let family = family(self.active_wallet.network).unwrap();
         let decoded = family.decode(&self.wallet_context(), &unsigned.to_bytes()).unwrap();
         decoded.takes.into_keys().collect()
@@ -1203,7 +1203,7 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
     let free = serde_json::from_value(serde_json::json!(utxos)).unwrap();
     withdrawal.reserve(&utxos, NONCE);
     let formed = |amounts: &[u64]| {
-        let destination = stranger(network);
+        let destination = third_party(network);
         let member = |units: &u64| {
             let destination = destination.clone();
             BatchWithdrawal { transfer: id(), account: id(), destination, amount: sats(*units) }

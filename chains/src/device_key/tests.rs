@@ -99,9 +99,9 @@ fn an_rsa_key_has_2048_bits_and_the_exponent_65537() {
     let refused = |bytes: Vec<u8>| {
         assert!(DevicePublicKey::parse(Protocol::Pkcs11Rsa2048, &Bytes(bytes)).is_err());
     };
-    let changed = |place: usize, to: u8| {
+    let changed = |index: usize, to: u8| {
         let mut bytes = good.clone();
-        bytes[place] = to;
+        bytes[index] = to;
         bytes
     };
     // The exponent 65539.
@@ -116,7 +116,7 @@ fn an_rsa_key_has_2048_bits_and_the_exponent_65537() {
 }
 
 #[test]
-fn an_ed25519_signature_has_one_form() {
+fn an_ed25519_signature_is_not_malleable() {
     let key = public(Protocol::Pkcs11Ed25519, ED25519);
     assert_eq!(key, public(Protocol::VaultEd25519, ED25519));
     let good = hex::decode(ED25519_SIGNATURE).unwrap();
@@ -124,13 +124,13 @@ fn an_ed25519_signature_has_one_form() {
     assert!(!key.verifies(&[0; 32], &good));
     // Add the group order L to s, little-endian. RFC 8032, section 5.1.7 requires s < L.
     let order = hex::decode("edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010");
-    let mut again = good.clone();
+    let mut malleated = good.clone();
     let mut carry = 0_u16;
-    for (byte, added) in again[32..].iter_mut().zip(order.unwrap()) {
+    for (byte, added) in malleated[32..].iter_mut().zip(order.unwrap()) {
         let sum = u16::from(*byte) + u16::from(added) + carry;
         (*byte, carry) = (sum.to_le_bytes()[0], sum >> 8);
     }
-    for wrong in [&again[..], &good[..63], &good[1..], &[], &[0; 64]] {
+    for wrong in [&malleated[..], &good[..63], &good[1..], &[], &[0; 64]] {
         assert!(!key.verifies(MESSAGE, wrong));
     }
     // Without strict checks, a key of small order accepts a signature of zeros for every message.
@@ -139,7 +139,7 @@ fn an_ed25519_signature_has_one_form() {
 }
 
 #[test]
-fn an_ecdsa_signature_has_its_s_in_the_lower_half() {
+fn an_ecdsa_signature_must_have_low_s() {
     let key = public(Protocol::Pkcs11P256, P256);
     let digest = digest(P256_DIGEST);
     let signature = |r: &str, s: &str| hex::decode(format!("{r}{s}")).unwrap();
@@ -161,7 +161,7 @@ fn an_ecdsa_signature_has_its_s_in_the_lower_half() {
 }
 
 #[test]
-fn a_point_is_on_the_curve_of_its_protocol() {
+fn a_public_key_must_be_on_the_curve_of_its_protocol() {
     let off = format!("02{}", "ff".repeat(32));
     for protocol in [Protocol::Pkcs11Secp256k1, Protocol::Pkcs11P256] {
         let refused = [off.as_str(), "", "00", &format!("04{}", "11".repeat(64))];

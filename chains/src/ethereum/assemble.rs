@@ -141,7 +141,7 @@ impl SignatureWithParity {
     }
 
     /// Returns the hex encoding of `r ‖ s ‖ v` for each of the two parities.
-    pub(crate) fn spellings(r_and_s: &[u8; 64]) -> Vec<String> {
+    pub(crate) fn candidate_encodings(r_and_s: &[u8; 64]) -> Vec<String> {
         let encode =
             |is_odd| format!("0x{}", hex::encode(Self { r_and_s: *r_and_s, is_odd }.to_bytes()));
         vec![encode(false), encode(true)]

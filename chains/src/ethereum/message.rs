@@ -27,8 +27,8 @@ impl MessageScheme for Ethereum {
         Ok(Message { address, exported_text: typed.json().to_string(), sign })
     }
 
-    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
-        SignatureWithParity::spellings(signature)
+    fn candidate_encodings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        SignatureWithParity::candidate_encodings(signature)
     }
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {

@@ -88,7 +88,7 @@ fn eip_55_addresses_are_accepted_as_published() {
 }
 
 #[test]
-fn an_address_with_a_wrong_checksum_is_refused_without_a_guess() {
+fn a_malformed_address_or_wrong_checksum_is_refused() {
     let wrong = TO.replace("aA", "Aa");
     assert_eq!(parse_address(Network::ETHEREUM, &wrong), Err(AddressError::Checksum));
     for text in
@@ -200,7 +200,7 @@ fn transactions_that_are_not_plain_payments_are_refused() {
 }
 
 #[test]
-fn a_second_encoding_extra_bytes_and_other_types_are_refused() {
+fn trailing_bytes_and_other_transaction_types_are_refused() {
     let bytes = example().to_bytes().0;
     let tail = [bytes.as_slice(), &[0x80]].concat();
     assert_eq!(UnsignedTx::parse(dev(), &tail), Err(E::NotCanonical));
@@ -292,16 +292,16 @@ fn only_the_wallets_low_s_signature_is_accepted() {
     let result = unsigned.assemble(&public_key(), &high.to_bytes().into());
     assert_eq!(result, Err(AssembleError::HighS));
 
-    let stranger = SigningKey::from_slice(&[0x47; 32]).unwrap();
-    let stranger = stranger.verifying_key().to_encoded_point(true);
-    let stranger = stranger.as_bytes().try_into().unwrap();
-    assert_eq!(unsigned.assemble(&stranger, &signature), Err(AssembleError::BadSignature));
-    assert_eq!(check_signed(&unsigned, &stranger, &signed.raw), None);
+    let foreign_key = SigningKey::from_slice(&[0x47; 32]).unwrap();
+    let foreign_key = foreign_key.verifying_key().to_encoded_point(true);
+    let foreign_key = foreign_key.as_bytes().try_into().unwrap();
+    assert_eq!(unsigned.assemble(&foreign_key, &signature), Err(AssembleError::BadSignature));
+    assert_eq!(check_signed(&unsigned, &foreign_key, &signed.raw), None);
     assert_eq!(unsigned.assemble(&public_key(), &[0; 64]), Err(AssembleError::BadSignature));
 }
 
 #[test]
-fn a_signature_counts_only_with_its_fields_and_parity() {
+fn a_signature_is_valid_only_with_its_fields_and_parity() {
     let unsigned = example();
     let signed = unsigned.assemble(&public_key(), &sign(&unsigned.signing_hash())).unwrap();
     let (fields, signature) = super::Eip1559Fields::decode_signed(signed.raw.as_slice()).unwrap();
@@ -316,7 +316,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn built_transactions_do_what_the_intent_says(
+    fn built_transactions_match_their_intent(
         to in any::<[u8; 20]>(),
         amount in any::<u128>(),
         nonce in 0..u64::MAX,

@@ -74,7 +74,7 @@ fn children_match_those_of_an_independent_program() {
 }
 
 #[test]
-fn a_hardened_number_is_refused() {
+fn a_hardened_index_is_refused() {
     let key = GroupKey::from_bytes(&hex::decode(VECTORS[0].0).unwrap()).unwrap();
     for (change, index) in [(1 << 31, 0), (0, 1 << 31), (u32::MAX, u32::MAX)] {
         let refusal = key.child(KeyPath { change, index }).err();

@@ -87,10 +87,10 @@ pub fn describe_path(
     path: AddressPath,
 ) -> String {
     // In the Bitcoin family, even the first address has a derivation path.
-    let is_keys_own = path == AddressPath::OMNIBUS && Chain::for_network(network).is_err();
+    let uses_root_key = path == AddressPath::OMNIBUS && Chain::for_network(network).is_err();
     match derivation(protocol) {
         Derivation::Cosigners => format!("{path} below every cosigner of key {key}"),
-        Derivation::WithChildren | Derivation::Alone if is_keys_own => format!("m of key {key}"),
+        Derivation::WithChildren | Derivation::Alone if uses_root_key => format!("m of key {key}"),
         Derivation::Tree | Derivation::WithChildren | Derivation::Alone => {
             format!("m/{path} of key {key}")
         }

@@ -15,13 +15,13 @@ const HARDENED: u32 = 1 << 31;
 const ABANDON: &str = "abandon abandon abandon abandon abandon abandon abandon abandon abandon \
                        abandon abandon about";
 
-fn place(branch: Branch, index: u32) -> AddressPath {
+fn address_path(branch: Branch, index: u32) -> AddressPath {
     AddressPath { branch, index }
 }
 
 /// Derives the public key at `path` from a BIP 39 mnemonic.
-fn key_at(words: &str, path: &[u32]) -> [u8; 33] {
-    let seed = bip39::Mnemonic::parse(words).unwrap().to_seed("");
+fn key_at(mnemonic: &str, path: &[u32]) -> [u8; 33] {
+    let seed = bip39::Mnemonic::parse(mnemonic).unwrap().to_seed("");
     let curve = bitcoin::key::Secp256k1::new();
     let master = bitcoin::bip32::Xpriv::new_master(bitcoin::NetworkKind::Main, &seed).unwrap();
     let path: Vec<bitcoin::bip32::ChildNumber> = path.iter().map(|step| (*step).into()).collect();
@@ -31,7 +31,7 @@ fn key_at(words: &str, path: &[u32]) -> [u8; 33] {
 #[test]
 fn addresses_of_a_seed_match_the_published_vectors() {
     let junk = "test test test test test test test test test test test junk";
-    for (words, network, purpose, [branch, index], address) in [
+    for (mnemonic, network, purpose, [branch, index], address) in [
         (
             ABANDON,
             Network::BITCOIN,
@@ -57,7 +57,7 @@ fn addresses_of_a_seed_match_the_published_vectors() {
         (junk, Network::ETHEREUM, 44, [0, 1], "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"),
     ] {
         let account = [purpose, coin_type(network), 0].map(|step| step | HARDENED);
-        let key = key_at(words, &[account.as_slice(), &[branch, index]].concat());
+        let key = key_at(mnemonic, &[account.as_slice(), &[branch, index]].concat());
         assert_eq!(address_of(network, &key).unwrap().as_str(), address);
     }
 }
@@ -88,15 +88,15 @@ fn public_children_match_bip_32() {
 /// Third-party wallets can import the xpub of a threshold key as watch-only, and derive the same
 /// addresses.
 #[test]
-fn a_threshold_keys_extended_key_leads_to_its_addresses() {
+fn the_xpub_of_a_threshold_key_derives_its_addresses() {
     let group = GroupKey::from_bytes(&key_at(ABANDON, &[])).unwrap();
     let root = Xpub::from_str(&group.extended(Network::BITCOIN)).unwrap();
     for (branch, index) in [(Branch::Deposit, 0), (Branch::Deposit, 7), (Branch::Change, 3)] {
-        let place = place(branch, index);
+        let address_path = address_path(branch, index);
         let steps = [branch.number(), index]
             .map(|n| bitcoin::bip32::ChildNumber::from_normal_idx(n).unwrap());
         let key = root.derive_pub(&*crate::frost::SECP, &steps).unwrap().public_key.serialize();
-        let ours = group.child(KeyPath::from(place)).unwrap();
+        let ours = group.child(KeyPath::from(address_path)).unwrap();
         for network in [Network::BITCOIN, Network::LITECOIN] {
             assert_eq!(ours.address(network).unwrap(), address_of(network, &key).unwrap());
         }
@@ -128,7 +128,7 @@ fn every_network_has_the_coin_type_of_slip_44() {
 #[test]
 fn a_path_is_shown_with_the_id_of_its_key() {
     let key = "00000000-0000-0000-0000-000000000007".parse::<KeyId>().unwrap();
-    let path = place(Branch::Deposit, 7);
+    let path = address_path(Branch::Deposit, 7);
     let id = "00000000-0000-0000-0000-000000000007";
     let shown_path = |protocol, network| describe_path(key, protocol, network, path);
     let tree = shown_path(Protocol::FrostSecp256k1Tr, Network::BITCOIN);
@@ -148,8 +148,8 @@ fn a_path_is_shown_with_the_id_of_its_key() {
 #[test]
 fn only_the_first_address_belongs_to_the_ecdsa_key_itself() {
     let key = key_at(ABANDON, &[]);
-    let first = place(Branch::Deposit, 0);
-    let second = place(Branch::Deposit, 1);
+    let first = address_path(Branch::Deposit, 0);
+    let second = address_path(Branch::Deposit, 1);
     for protocol in [Protocol::Pkcs11Secp256k1, Protocol::Dkls23Secp256k1] {
         assert_eq!(point_at(protocol, &key, first), Ok(key));
     }

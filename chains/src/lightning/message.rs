@@ -30,7 +30,7 @@ impl MessageScheme for Lightning {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+    fn candidate_encodings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
         vec![hex::encode(signature)]
     }
 

@@ -69,7 +69,7 @@ impl ChainFamily for Lightning {
         Ok(Payable { to: on_chain(network, text)?, asks: None })
     }
 
-    fn payable_form(&self, _: Network) -> String {
+    fn describe_payable(&self, _: Network) -> String {
         "a BOLT 11 invoice with the amount to pay (lnbc…)".to_owned()
     }
 

@@ -97,7 +97,7 @@ fn an_invoice_names_payee_amount_and_expiry() {
 }
 
 #[test]
-fn the_error_for_a_wrong_invoice_says_what_would_be_right() {
+fn errors_for_invalid_invoices_explain_what_is_expected() {
     let right = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let changed = if right.ends_with('q') { "p" } else { "q" };
     let changed = format!("{}{changed}", &right[..right.len() - 1]);
@@ -149,9 +149,9 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     let opens =
         order(&withdrawal.wallet_context(), GateAction::Open { peer, amount, max_fee }, 300);
     refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
-    let mut unasked = ApprovedWithdrawal::on(NETWORK);
-    let order = pay(&unasked, &text, 300);
-    refused(unasked.judge(order), ErrorCode::SignerIntentMismatch);
+    let mut without_invoice = ApprovedWithdrawal::on(NETWORK);
+    let order = pay(&without_invoice, &text, 300);
+    refused(without_invoice.judge(order), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]

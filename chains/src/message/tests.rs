@@ -20,23 +20,23 @@ fn sign(sender: Sender<'_>, Message { sign, .. }: &Message) -> [u8; 64] {
     match sender.network.signs() {
         SignatureKind::Taproot => schnorr_at(path, sign.hash().unwrap()),
         SignatureKind::Ecdsa => ecdsa_at(path, sign.hash().unwrap()),
-        SignatureKind::Ed25519 => edwards().sign(&sign.message).to_bytes(),
+        SignatureKind::Ed25519 => ed25519_key().sign(&sign.message).to_bytes(),
     }
 }
 
-fn edwards() -> SigningKey {
+fn ed25519_key() -> SigningKey {
     SigningKey::from_bytes(&[7; 32])
 }
 
 /// An active key of `protocol` that [`sign`] can sign for.
 fn key(protocol: Protocol) -> ActiveKey {
-    let is_edwards = matches!(protocol, Protocol::FrostEd25519 | Protocol::VaultEd25519);
-    let own = || edwards().verifying_key().to_bytes().to_vec();
-    active(protocol, if is_edwards { own() } else { public() })
+    let is_ed25519 = matches!(protocol, Protocol::FrostEd25519 | Protocol::VaultEd25519);
+    let own = || ed25519_key().verifying_key().to_bytes().to_vec();
+    active(protocol, if is_ed25519 { own() } else { public() })
 }
 
 #[test]
-fn other_software_writes_the_same_signatures() {
+fn signatures_match_those_of_other_software() {
     let vectors = include_str!("../../tests/vectors/signed-messages.json");
     let vectors: Value = serde_json::from_str(vectors).unwrap();
     let text = vectors["text"].as_str().unwrap();
@@ -107,8 +107,8 @@ fn a_signature_is_valid_for_one_text_and_one_address() {
             };
             assert!(is_valid(&message.address, "one"), "{network}: {signature}");
             assert!(!is_valid(&message.address, "other"));
-            let stranger = address_of(network, crate::tests::key(network)).unwrap();
-            assert!(!is_valid(&stranger, "one"));
+            let other_address = address_of(network, crate::tests::key(network)).unwrap();
+            assert!(!is_valid(&other_address, "one"));
             assert!(family.assemble_message(sender, "other", &signed).is_err());
         }
     }

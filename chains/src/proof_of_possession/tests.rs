@@ -160,7 +160,7 @@ fn a_proof_of_possession_of_a_single_key_has_one_signature() {
 }
 
 #[test]
-fn the_digest_is_separated_from_other_uses() {
+fn the_digest_is_domain_separated() {
     use sha2::{Digest as _, Sha256};
     let mut bytes = b"strongroom/proof-of-possession/v1".to_vec();
     bytes.push(0);

@@ -85,9 +85,9 @@ impl ChainFamily for Solana {
     ) -> Result<DecodedTx, TransactionError> {
         let transfer =
             context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
-        let own_key = own_key(context.sender())?;
+        let omnibus_key = omnibus_key(context.sender())?;
         let from = context.sender().ed25519_key().map_err(bad)?;
-        let transaction = Transaction::parse(unsigned.as_slice(), own_key, transfer)?;
+        let transaction = Transaction::parse(unsigned.as_slice(), omnibus_key, transfer)?;
         let (payments, native) = match &transaction.pays {
             None => (Vec::new(), 0),
             Some(pays) => {
@@ -97,8 +97,8 @@ impl ChainFamily for Solana {
         // The sending address pays the fee of a SOL payment, and the omnibus address that of a
         // token payment. Either may pay for a cancellation.
         let payers = match &transaction.pays {
-            None => vec![own_key, from],
-            Some(Pays { token: Some(_), .. }) => vec![own_key],
+            None => vec![omnibus_key, from],
+            Some(Pays { token: Some(_), .. }) => vec![omnibus_key],
             Some(Pays { token: None, .. }) => vec![from],
         };
         // Any other address could be holding other clients' funds.
@@ -112,7 +112,7 @@ impl ChainFamily for Solana {
         let max_spent = max_spent.ok_or_else(|| bad("payment and fee are above 2^128 lamports"))?;
         let receipt = encode(&transaction.receipt()).map_err(bad)?;
         let sign = transaction.signers()?.into_iter().map(|signer| SigningPayload {
-            path: if signer == own_key { None } else { ed25519::path_of(context.from) },
+            path: if signer == omnibus_key { None } else { ed25519::path_of(context.from) },
             message: unsigned.0.clone(),
         });
         Ok(DecodedTx {
@@ -132,10 +132,10 @@ impl ChainFamily for Solana {
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
         let signers = message::Message::parse(unsigned.as_slice())?.signers;
-        let own_keys = [own_key(sender)?, sender.ed25519_key().map_err(bad)?];
-        if let Some(stranger) = signers.iter().find(|signer| !own_keys.contains(signer)) {
-        let stranger = address::encode(stranger).map_err(bad)?;
-        return Err(bad(format!("{stranger} would have to sign, and it isn't the wallet's")));
+        let wallet_keys = [omnibus_key(sender)?, sender.ed25519_key().map_err(bad)?];
+        if let Some(foreign_key) = signers.iter().find(|signer| !wallet_keys.contains(signer)) {
+        let foreign_key = address::encode(foreign_key).map_err(bad)?;
+        return Err(bad(format!("{foreign_key} would have to sign, and it isn't the wallet's")));
         }
         check_count(signatures, signers.len())?;
         let is_valid = |(signer, signature): (&Key, &[u8; 64])| {
@@ -161,7 +161,7 @@ impl ChainFamily for Solana {
 }
 
 /// Returns the public key of the wallet's omnibus address.
-fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
+fn omnibus_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
     key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OMNIBUS).map_err(bad)
 }
 

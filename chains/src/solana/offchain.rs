@@ -25,7 +25,7 @@ impl MessageScheme for Solana {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+    fn candidate_encodings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
         vec![base58::encode(signature)]
     }
 

@@ -165,7 +165,7 @@ impl Offer {
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
         let Self { price, market_price, max_fee } = *self;
         let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
-        let offered = draft.offering(price, max_fee)?;
+        let offered = draft.with_capped_price(price, max_fee)?;
         offered.filter(|offered| offered.unit_price >= market_price).ok_or_else(|| {
             PlanError::above_max_fee(format!(
                 "it costs {market_cost} lamports now, and {max_fee} are left of the max fee"

@@ -9,7 +9,7 @@
 use super::{
     Key, Solana, address, message,
     message::{Account, Instruction},
-    own_key, program,
+    omnibus_key, program,
     signed::{opened_account_indices, split},
     token,
     transaction::{Mint, Pays, Transaction},
@@ -35,7 +35,7 @@ pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>) -> By
 /// Builds the transaction that the planner would build.
 fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transaction {
     let network = context.active_wallet.network;
-    let own = own_key(context.sender()).unwrap();
+    let own = omnibus_key(context.sender()).unwrap();
     let protocol = context.key.plan.protocol;
     let from = key_at(protocol, context.key.public_key.as_slice(), context.from).unwrap();
     let token = pays.and_then(|intent| context.tokens.get(intent.asset));
@@ -174,30 +174,30 @@ fn changed(
 #[test]
 fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
-    let stranger = [3; 32];
-    let own = own_key(withdrawal.wallet_context().sender()).unwrap();
+    let attacker = [3; 32];
+    let own = omnibus_key(withdrawal.wallet_context().sender()).unwrap();
     let unchanged = changed(&withdrawal, |_, _| {});
     withdrawal.judge(unchanged).unwrap();
     let assign = Instruction {
         program: program::SYSTEM,
         accounts: vec![Account::write(own).signing()],
         // `SystemInstruction::Assign`, which hands the account over to another program.
-        data: [&1_u32.to_le_bytes()[..], &stranger].concat(),
+        data: [&1_u32.to_le_bytes()[..], &attacker].concat(),
     };
     let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
     // A valid payment has five instructions: 0 and 1 set the compute budget, 2 and 3 fund and
     // allocate the receipt, and 4 pays.
     let cases = [
         // Here the attacker also funds the receipt.
-        Transaction { payer: stranger, ..honest }.encode().unwrap().into(),
-        changed(&withdrawal, |payer, _| *payer = stranger),
+        Transaction { payer: attacker, ..honest }.encode().unwrap().into(),
+        changed(&withdrawal, |payer, _| *payer = attacker),
         changed(&withdrawal, |_, calls| calls.push(assign.clone())),
         changed(&withdrawal, |_, calls| calls.insert(0, assign.clone())),
         changed(&withdrawal, |_, calls| calls[4] = assign.clone()),
         changed(&withdrawal, |_, calls| drop(calls.remove(3))),
         changed(&withdrawal, |_, calls| calls.swap(0, 1)),
-        changed(&withdrawal, |_, calls| calls[4].program = stranger),
-        changed(&withdrawal, |_, calls| calls[4].accounts.push(Account::read(stranger))),
+        changed(&withdrawal, |_, calls| calls[4].program = attacker),
+        changed(&withdrawal, |_, calls| calls[4].accounts.push(Account::read(attacker))),
         changed(&withdrawal, |_, calls| calls.push(calls[4].clone())),
     ];
     for (number, bytes) in cases.into_iter().enumerate() {
@@ -229,9 +229,9 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     let context = withdrawal.wallet_context();
     let intent = withdrawal.intent.clone();
     let first = transaction(&context, Some(&intent));
-    let dearer = Transaction { unit_price: 1, blockhash: [8; 32], ..first.clone() };
+    let repriced = Transaction { unit_price: 1, blockhash: [8; 32], ..first.clone() };
     let cancels = transaction(&context, None);
-    assert_eq!([dearer.receipt(), cancels.receipt()], [first.receipt(); 2]);
+    assert_eq!([repriced.receipt(), cancels.receipt()], [first.receipt(); 2]);
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other = Transaction { transfer: other, ..first.clone() };
     assert_ne!(other.receipt(), first.receipt());
@@ -246,7 +246,7 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
 /// In a sweep, the deposit address signs for the funds and the omnibus address for the receipt. The
 /// omnibus address must pay the fee of a token sweep, and the deposit address that of a SOL sweep.
 #[test]
-fn a_move_from_a_clients_address_is_signed_by_both_keys() {
+fn a_sweep_is_signed_by_the_deposit_and_omnibus_keys() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let token = withdrawal.admit("usdc", &format!("token:{}", vectors().mint));
     for asset in [withdrawal.intent.asset, token] {
@@ -342,7 +342,7 @@ proptest! {
     }
 
     #[test]
-    fn a_child_of_a_key_signs_only_for_its_own_address(index in 1_u32..1 << 31) {
+    fn a_parent_keys_signature_is_invalid_for_its_child(index in 1_u32..1 << 31) {
         let own = secret().verifying_key().to_bytes();
         let path = ed25519::path_of(AddressPath::deposit(index));
         let child = ed25519::child(&own, path).unwrap();

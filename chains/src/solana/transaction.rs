@@ -147,7 +147,7 @@ impl Transaction {
 
     /// Returns this transaction with the highest compute unit price, up to `price`, that fits
     /// `max_fee`. Returns `None` if it exceeds `max_fee` even at a price of zero.
-    pub(super) fn offering(
+    pub(super) fn with_capped_price(
         self,
         price: u64,
         max_fee: Amount,

@@ -30,8 +30,8 @@ impl MessageScheme for Starknet {
         Ok(Message { address, exported_text: typed_data(sender.network, text).to_string(), sign })
     }
 
-    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
-        SignatureWithParity::spellings(signature)
+    fn candidate_encodings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        SignatureWithParity::candidate_encodings(signature)
     }
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {

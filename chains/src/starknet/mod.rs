@@ -21,7 +21,7 @@ mod transaction;
 pub use address::{encode, parse};
 pub use hash::{Word, keccak};
 pub use plan::StarknetTxParams;
-pub use signed::{AccountDeployment, Submission, felt, submission, trial};
+pub use signed::{AccountDeployment, Submission, felt, submission, simulation_request};
 pub use token::{asset_of, contract};
 
 use crate::{
@@ -32,7 +32,7 @@ use crate::{
 };
 use address::Account;
 use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::ConflictKey};
-use transaction::{Pays, Transaction};
+use transaction::{TokenTransfer, Transaction};
 
 /// The [`ChainFamily`] of Starknet's mainnet and testnets.
 #[derive(Clone, Copy, Debug)]
@@ -73,15 +73,15 @@ impl ChainFamily for Starknet {
         let network = context.active_wallet.network;
         let account = account(context.sender())?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
-        let too_much = || bad("the amount plus the fee exceeds 2^128 fri");
-        let cost = transaction.cost().ok_or_else(too_much)?;
+        let overflow = || bad("the amount plus the fee exceeds 2^128 fri");
+        let cost = transaction.cost().ok_or_else(overflow)?;
         let mut payments = Vec::new();
         let mut strk_spent = cost;
-        if let Some(Pays { token, to, amount }) = transaction.pays {
+        if let Some(TokenTransfer { token, to, amount }) = transaction.pays {
             let asset = asset_of(context.tokens, network, &token)
                 .ok_or_else(|| bad("the policy admits no token with this contract"))?;
             if asset.is_native() {
-                strk_spent = strk_spent.checked_add(amount).ok_or_else(too_much)?;
+                strk_spent = strk_spent.checked_add(amount).ok_or_else(overflow)?;
             }
             payments.push(Payment { asset, to: encode(&to).map_err(bad)?, amount });
         }

@@ -97,7 +97,7 @@ impl Planner for Starknet {
             tx_params,
             gas,
             nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt to replace"))?,
-            min_price: raised(prices.max().unwrap_or_default()),
+            min_price: min_replacement_price(prices.max().unwrap_or_default()),
             max_fee: stuck.max_fee,
         };
         let pays = !stuck.cancels()?;
@@ -128,7 +128,7 @@ impl Planner for Starknet {
 }
 
 /// Returns the lowest L2 gas price that can replace a transaction at `price`, rounded up.
-fn raised(price: u128) -> u128 {
+fn min_replacement_price(price: u128) -> u128 {
     price
         .saturating_add(price.saturating_mul(MIN_INCREASE_PERCENT).div_ceil(100))
         .max(price.saturating_add(1))

@@ -74,7 +74,7 @@ pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
 /// Builds an unsigned `INVOKE` for a node to simulate, which yields the payment's gas estimate.
 ///
 /// Returns `None` if the policy doesn't list the token or an address is invalid.
-pub fn trial(from: &Address, payment: &Payment, tokens: &Tokens, nonce: u64) -> Option<Value> {
+pub fn simulation_request(from: &Address, payment: &Payment, tokens: &Tokens, nonce: u64) -> Option<Value> {
     let network = payment.asset.network();
     let from = super::parse(network, from.as_str()).ok()?;
     let pays = token::pays(payment, tokens).ok()?;
@@ -118,7 +118,7 @@ fn with_common_fields(
     let common = json!({
         "version": "0x3",
         "nonce": format!("{nonce:#x}"),
-        "signature": felts(&signature.map(in_words).unwrap_or_default()),
+        "signature": felts(&signature.map(signature_words).unwrap_or_default()),
         "resource_bounds": { "l1_gas": l1, "l2_gas": l2, "l1_data_gas": data },
         "tip": "0x0",
         "paymaster_data": [],
@@ -133,7 +133,7 @@ fn with_common_fields(
 
 /// Encodes a signature for the account contract: *r* and *s* as two felts each, then the Y parity,
 /// which older versions of the contract require.
-fn in_words(signature: &Signature) -> Vec<Word> {
+fn signature_words(signature: &Signature) -> Vec<Word> {
     let (numbers, parity) = signature.as_chunks::<32>();
     // *v* is 27 if the nonce point's Y coordinate is even, and 28 if it is odd.
     let is_odd = parity == [28];

@@ -8,8 +8,8 @@
 
 use super::{
     AccountDeployment, Starknet, StarknetTxParams, account, signed, submission, token,
-    transaction::{Bound, Pays, Transaction},
-    trial,
+    transaction::{Bound, TokenTransfer, Transaction},
+    simulation_request,
 };
 use crate::{
     AddressError, ChainFamily, Payment, PlanError, Planner as _, StuckTransfer, WalletContext,
@@ -83,13 +83,13 @@ fn vectors() -> Vectors {
 
 /// Our representation of the valid vectors: a STRK payment, a token payment, a cancellation, and an
 /// account's first payment.
-fn made(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
+fn expected_transactions(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
     let [to, strk, usdc] =
         [payee, strk, usdc].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
     let at = |max_amount, price| Bound { max_amount, price };
     let bounds = [at(0, 90_000_000_000_000), at(30_000_000, 6_000_000_000), at(2_000, 80_000_000)];
-    let native = Some(Pays { token: strk, to, amount: Amount::new(60_000) });
-    let token = Some(Pays { token: usdc, to, amount: Amount::new(250_000_000) });
+    let native = Some(TokenTransfer { token: strk, to, amount: Amount::new(60_000) });
+    let token = Some(TokenTransfer { token: usdc, to, amount: Amount::new(250_000_000) });
     let transaction = |nonce, pays| Transaction { nonce, bounds, pays };
     [transaction(8, native), transaction(8, token), transaction(8, None), transaction(1, native)]
 }
@@ -101,7 +101,7 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
     let sender = withdrawal.wallet_context().sender();
     let account = account(sender).unwrap();
     assert_eq!(super::encode(&account.address), Ok(vectors.own.clone()));
-    for (vector, transaction) in vectors.ours.iter().zip(made(&vectors)) {
+    for (vector, transaction) in vectors.ours.iter().zip(expected_transactions(&vectors)) {
         let Vector { name, unsigned, id, calldata, signature } = vector;
         assert_eq!(transaction.encode(&account), unsigned.0, "{name}");
         assert_eq!(Transaction::parse(&account, unsigned.as_slice()), Ok(transaction), "{name}");
@@ -177,11 +177,11 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
     let of_client = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
-    let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
-    let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
+    let sweep = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
+    let checked = withdrawal.judge_internal_transfer(CLIENT, sweep.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
     refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
-    refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(sweep), ErrorCode::SignerIntentMismatch);
     withdrawal.tokens = Tokens::default();
     refused(
         withdrawal.judge(unsigned_without_policy(&usdc, &payee)),
@@ -202,7 +202,7 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
     let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let [token, to] =
         [usdc, payee].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
-    let pays = Some(Pays { token, to, amount: Amount::new(60_000) });
+    let pays = Some(TokenTransfer { token, to, amount: Amount::new(60_000) });
     let transaction = Transaction { nonce: 8, bounds: [Bound::default(); 3], pays };
     transaction.encode(&account(withdrawal.wallet_context().sender()).unwrap()).into()
 }
@@ -266,23 +266,23 @@ fn a_checksum_reveals_a_wrong_letter_in_an_address() {
 }
 
 #[test]
-fn nobody_can_be_paid_at_the_contract_of_strk() {
+fn the_strk_contract_is_not_a_valid_destination() {
     let Vectors { strk, .. } = vectors();
     let parsed = parse_address(Network::STARKNET, strk.as_str());
     assert_eq!(parsed, Err(AddressError::TokenContract));
 }
 
 #[test]
-fn a_node_tries_the_payment_that_is_signed() {
+fn the_simulated_payment_matches_the_signed_one() {
     let vectors = vectors();
     let payment = Payment {
         asset: Network::STARKNET.native_asset(),
         to: vectors.payee.clone(),
         amount: Amount::new(60_000),
     };
-    let tried = trial(&vectors.own, &payment, &Tokens::default(), 8).unwrap();
-    assert_eq!(tried["calldata"], vectors.ours[0].calldata);
-    assert_eq!((&tried["nonce"], &tried["signature"]), (&json!("0x8"), &json!([])));
+    let simulated = simulation_request(&vectors.own, &payment, &Tokens::default(), 8).unwrap();
+    assert_eq!(simulated["calldata"], vectors.ours[0].calldata);
+    assert_eq!((&simulated["nonce"], &simulated["signature"]), (&json!("0x8"), &json!([])));
 }
 
 proptest! {

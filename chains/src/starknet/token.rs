@@ -3,7 +3,7 @@
 //! The policy lists the admitted tokens by IDs of the form `erc20:<contract>`. STRK is an ERC-20
 //! contract too, but as the native asset it is built in and has no policy entry.
 
-use super::{address, hash::Word, transaction::Pays};
+use super::{address, hash::Word, transaction::TokenTransfer};
 use crate::{AddressError, Payment, TransactionError, family::bad};
 use starknet_types_core::felt::Felt;
 use strongroom_domain::{Asset, Network, Token, TokenId, Tokens};
@@ -56,9 +56,9 @@ pub fn asset_of(tokens: &Tokens, network: Network, contract: &Word) -> Option<As
 }
 
 /// Converts a payment to the `transfer` call that makes it.
-pub(super) fn pays(payment: &Payment, tokens: &Tokens) -> Result<Pays, TransactionError> {
+pub(super) fn pays(payment: &Payment, tokens: &Tokens) -> Result<TokenTransfer, TransactionError> {
     let unknown = || bad(format!("the policy has no token {}", payment.asset));
     let token = contract(payment.asset, tokens).ok_or_else(unknown)?;
     let to = address::parse(payment.asset.network(), payment.to.as_str());
-    Ok(Pays { token, to: to.map_err(bad)?, amount: payment.amount })
+    Ok(TokenTransfer { token, to: to.map_err(bad)?, amount: payment.amount })
 }

@@ -38,12 +38,12 @@ pub(super) struct Transaction {
     pub(super) nonce: u64,
     pub(super) bounds: Bounds,
     /// The payment, or `None` for a cancellation, which makes no call.
-    pub(super) pays: Option<Pays>,
+    pub(super) pays: Option<TokenTransfer>,
 }
 
 /// A call to an ERC-20 contract's `transfer`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Pays {
+pub(super) struct TokenTransfer {
     /// The token's contract.
     pub(super) token: Word,
     pub(super) to: Word,
@@ -89,7 +89,7 @@ impl Transaction {
         let pays = match calls {
             [_] => None,
             [_, token, _, _, to, amount, _] if is_address(token) && is_address(to) => {
-                Some(Pays { token: *token, to: *to, amount: Amount::new(low(amount)) })
+                Some(TokenTransfer { token: *token, to: *to, amount: Amount::new(low(amount)) })
             }
             _ => return None,
         };
@@ -112,7 +112,7 @@ impl Transaction {
     /// count and arguments. The amount is a `u256`, so it takes two arguments, and the high half is
     /// always 0.
     pub(super) fn calls(&self) -> Vec<Word> {
-        let Some(Pays { token, to, amount }) = self.pays else { return vec![ZERO] };
+        let Some(TokenTransfer { token, to, amount }) = self.pays else { return vec![ZERO] };
         let amount = number(amount.units());
         vec![number(1), token, keccak(b"transfer"), number(3), to, amount, ZERO]
     }

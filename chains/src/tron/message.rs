@@ -20,8 +20,8 @@ impl MessageScheme for Tron {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
-        SignatureWithParity::spellings(signature)
+    fn candidate_encodings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        SignatureWithParity::candidate_encodings(signature)
     }
 
     fn is_signed(&self, _: Network, address: &Address, text: &str, signature: &str) -> bool {

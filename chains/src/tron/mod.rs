@@ -76,7 +76,7 @@ impl ChainFamily for Tron {
         if parsed.from != account(context.sender())? {
             return Err(bad("the transaction's sender is not the transfer's source address"));
         }
-        if parsed.mark != transaction::mark(transfer) {
+        if parsed.transfer_tag != transaction::transfer_tag(transfer) {
             return Err(bad("the transaction belongs to another transfer"));
         }
         let network = context.active_wallet.network;

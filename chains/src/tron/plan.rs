@@ -10,7 +10,7 @@
 
 use super::{
     Tron, account, address, token,
-    transaction::{Call, LENGTH_COST, NATIVE_COST, Transaction, mark},
+    transaction::{Call, BANDWIDTH_COST, NATIVE_COST, Transaction, transfer_tag},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
@@ -56,14 +56,14 @@ impl Planner for Tron {
         // The fee limit adds 50% to the estimate, within the max fee, because the contract's state
         // can change before the payment executes. Unused energy is not charged.
         let energy_cost = energy.saturating_mul(tx_params.energy_price);
-        let budget = intent.max_fee.checked_sub(Amount::new(LENGTH_COST.into()));
+        let budget = intent.max_fee.checked_sub(Amount::new(BANDWIDTH_COST.into()));
         let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
         let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
         // The fee limit also caps the use of rented energy, so a limit of 0 would allow no call at
         // all.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
             return Err(PlanError::AboveMaxFee(format!(
-                "the token's contract needs {energy_cost} sun of energy, plus up to {LENGTH_COST} \
+                "the token's contract needs {energy_cost} sun of energy, plus up to {BANDWIDTH_COST} \
                 for bandwidth: the max fee is {}, and must cover rented energy too",
                 intent.max_fee
             )));
@@ -110,7 +110,7 @@ impl Planner for Tron {
     fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: TronTxParams = tx_params.read().ok()?;
         let energy = TRANSFER_ENERGY.saturating_mul(tx_params.energy_price);
-        Some(Amount::new(energy.saturating_add(LENGTH_COST).into()))
+        Some(Amount::new(energy.saturating_add(BANDWIDTH_COST).into()))
     }
 }
 
@@ -143,7 +143,7 @@ fn pay(
         block: block(tx_params)
             .ok_or_else(|| PlanError::not_yet("the node returned an invalid block ID"))?,
         expires_ms: tx_params.time_ms.saturating_add(VALID_FOR_MS),
-        mark: mark(intent.transfer),
+        transfer_tag: transfer_tag(intent.transfer),
         from: account(sender)?,
         to: address::parse(network, intent.destination.as_str()).map_err(PlanError::impossible)?,
         amount: Amount::ZERO,

@@ -7,7 +7,7 @@
 
 use super::{
     Tron, TronTxParams, address, expires_ms, token,
-    transaction::{self, Call, Transaction, mark},
+    transaction::{self, Call, Transaction, transfer_tag},
 };
 use crate::{
     ChainFamily, PlanError, Planner as _, Sender, WalletContext,
@@ -38,7 +38,7 @@ pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timesta
     let transaction = Transaction {
         block: ([0xb4, 0], [7; 8]),
         expires_ms: expires.micros() / 1_000,
-        mark: mark(context.transfer.unwrap()),
+        transfer_tag: transfer_tag(context.transfer.unwrap()),
         from: super::account(context.sender()).unwrap(),
         to: address::parse(network, pays.destination.as_str()).unwrap(),
         amount: Amount::ZERO,
@@ -85,7 +85,7 @@ fn transactions_match_those_of_tronweb() {
         // The reference block (TAPOS): bytes 6 and 7 of the block ID, and the 8 bytes after them.
         block: ([bytes[6], bytes[7]], bytes[8..16].try_into().unwrap()),
         expires_ms: expires,
-        mark: mark(transfer),
+        transfer_tag: transfer_tag(transfer),
         from: own,
         to: payee,
         amount: Amount::new(60_000),
@@ -143,14 +143,14 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     );
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // A sweep must be sent by the deposit address, and a withdrawal by the omnibus address.
-    let moved = unsigned(
+    let sweep = unsigned(
         &WalletContext { from: CLIENT, ..withdrawal.wallet_context() },
         &withdrawal.intent,
     );
-    let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
+    let checked = withdrawal.judge_internal_transfer(CLIENT, sweep.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
     refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
-    refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(sweep), ErrorCode::SignerIntentMismatch);
 }
 
 /// Tron has no nonces, and two clients may withdraw the same amount to the same address in the same
@@ -169,7 +169,7 @@ fn no_two_transfers_have_the_same_transaction() {
 
 /// Without nonces, two attempts could both confirm unless the first has provably expired.
 #[test]
-fn another_attempt_needs_a_final_block_after_the_last_expiry() {
+fn a_retry_requires_a_finalized_block_after_the_last_expiry() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let first = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
     withdrawal.judge(first).unwrap();
@@ -193,7 +193,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
 /// Tron transactions and proofs of possession are both signed as a SHA-256 hash, so a proof's
 /// preimage must never parse as a transaction.
 #[test]
-fn a_proof_of_possession_is_no_transaction() {
+fn a_proof_of_possession_does_not_parse_as_a_transaction() {
     let proof = [proof_of_possession::DOMAIN, b"a statement"].concat();
     assert!(Transaction::parse(&proof).is_err());
     assert_eq!(super::transaction::id(&proof), proof_of_possession::digest("a statement"));

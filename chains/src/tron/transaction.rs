@@ -29,7 +29,7 @@ pub(super) const NATIVE_COST: u64 = 2_000_000;
 
 /// The assumed maximum fee of a token payment apart from its energy, in sun: 0.35 TRX for
 /// bandwidth, plus headroom for higher prices.
-pub(super) const LENGTH_COST: u64 = 1_000_000;
+pub(super) const BANDWIDTH_COST: u64 = 1_000_000;
 
 /// The `ContractType` of a TRX payment. [`PAY_MESSAGE`] is the type URL of its parameter.
 const PAY_TYPE: u64 = 1;
@@ -69,7 +69,7 @@ pub(super) struct Transaction {
     /// The expiry, in milliseconds since the Unix epoch.
     pub(super) expires_ms: u64,
     /// Binds the transaction to its transfer. See [`transfer_tag`].
-    pub(super) mark: u64,
+    pub(super) transfer_tag: u64,
     pub(super) from: Account,
     pub(super) to: Account,
     /// In base units.
@@ -90,7 +90,7 @@ pub(super) struct Call {
 ///
 /// Without it, two clients who withdraw the same amount to the same address at the same time would
 /// get identical transactions, and only one would be paid.
-pub(super) fn mark(transfer: TransferId) -> u64 {
+pub(super) fn transfer_tag(transfer: TransferId) -> u64 {
     let hash: [u8; 32] = Sha256::digest(transfer.0.as_bytes()).into();
     let first = hash.first_chunk().copied().unwrap_or_default();
     // Keep 48 bits, because JavaScript can't display larger timestamps. Avoid 0, because protobuf
@@ -116,7 +116,7 @@ impl Transaction {
         let block_id = raw.bytes(BLOCK_ID)?.try_into().ok()?;
         let expires_ms = raw.number(EXPIRATION)?;
         let mut contract = Reader(raw.bytes(CONTRACT)?);
-        let mark = raw.number(TIMESTAMP)?;
+        let transfer_tag = raw.number(TIMESTAMP)?;
         let kind = contract.number(CONTRACT_TYPE)?;
         let mut parameter = Reader(contract.bytes(PARAMETER)?);
         parameter.bytes(MESSAGE_NAME)?;
@@ -131,7 +131,7 @@ impl Transaction {
             (moved == MovedToken::Erc20).then_some((payee, amount, Some(token)))?
         };
         let block = (block_number, block_id);
-        Some(Self { block, expires_ms, mark, from, to, amount, token })
+        Some(Self { block, expires_ms, transfer_tag, from, to, amount, token })
     }
 
     /// Encodes the transaction as `Transaction.raw`. Fails if a TRX amount doesn't fit an `int64`.
@@ -156,12 +156,12 @@ impl Transaction {
         let (block_number, block_id) = &self.block;
         let raw = Writer::default().bytes(BLOCK_NUMBER, block_number).bytes(BLOCK_ID, block_id);
         let raw = raw.number(EXPIRATION, self.expires_ms).bytes(CONTRACT, &contract.0);
-        Ok(raw.number(TIMESTAMP, self.mark).number(FEE_LIMIT, fee_limit).0)
+        Ok(raw.number(TIMESTAMP, self.transfer_tag).number(FEE_LIMIT, fee_limit).0)
     }
 
     /// Returns the maximum fee, in sun.
     pub(super) fn cost(&self) -> Amount {
-        let sun = self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(LENGTH_COST));
+        let sun = self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(BANDWIDTH_COST));
         Amount::new(sun.into())
     }
 }

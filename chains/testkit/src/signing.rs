@@ -16,7 +16,7 @@ use strongroom_domain::{Address, Bytes, Intent, Network, key::Protocol};
 /// The seed of the Ethereum wallet's key.
 pub const ETH_SEED: u8 = 7;
 /// The seed of an external key, whose address receives the Ethereum withdrawals.
-pub const STRANGER_SEED: u8 = 8;
+pub const EXTERNAL_SEED: u8 = 8;
 /// The seed of the Litecoin wallet's key.
 const LTC_SEED: u8 = 9;
 
@@ -45,7 +45,7 @@ pub fn placeholder_keys(prefix: &str) -> WalletKeys {
 
 /// The default keys of [`LTC`] and [`ETH`], in that order.
 pub(crate) fn real_keys() -> [WalletKeys; 2] {
-    [ltc_keys(), eth_keys::<ETH_SEED, STRANGER_SEED>()]
+    [ltc_keys(), eth_keys::<ETH_SEED, EXTERNAL_SEED>()]
 }
 
 /// The secp256k1 private key derived from `seed`.

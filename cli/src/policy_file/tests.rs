@@ -74,7 +74,7 @@ fn a_policy_in_euros_has_no_values_in_dollars() {
 }
 
 #[test]
-fn the_allowlist_can_have_everybody_under_a_limit() {
+fn the_allowlist_can_admit_any_address_under_a_limit() {
     let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
                   [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
                   [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\

@@ -399,7 +399,7 @@ impl Reconciliation {
 
     /// Records a discrepancy unless the log has it already.
     async fn record(&self, kind: DiscrepancyKind) -> Result<(), StepError> {
-        if !self.bus.read(|state| state.reconciliation.is_news(&kind)) {
+        if !self.bus.read(|state| state.reconciliation.needs_recording(&kind)) {
             return Ok(());
         }
         let discrepancy = DiscrepancyId(Uuid::now_v7());

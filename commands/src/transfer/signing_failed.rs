@@ -399,7 +399,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn a_cheat_that_accuses_an_honest_signer_leaves_nobody_blamed() {
+    fn no_signer_is_blamed_if_a_cheat_accuses_an_honest_one() {
         let [honest, cheat, other] = [1, 2, 3].map(|n| SignerId(Uuid::from_u128(n)));
         let culprit = |accusations: &[(SignerId, SignerId)]| {
             let accusations = accusations

@@ -270,7 +270,7 @@ fn names_in_their_original_script_are_read_and_compared() {
 
 /// Lists have all names in Latin letters, and only some in others.
 #[test]
-fn only_complete_latin_names_can_be_compared_with_everybody() {
+fn only_complete_latin_names_can_be_compared_with_every_entry() {
     for name in ["Smith, Alice M.", "Suharto", "Ağaoğlu, Çiğdem", "STRAẞER, Jörg", "Əliyev, Anar"]
     {
         assert!(Name::new(name).is_comparable(), "{name}");

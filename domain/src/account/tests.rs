@@ -49,7 +49,7 @@ fn held(n: u128, units: u128) -> AccountEvent {
 }
 
 /// The command that places a hold of `units` for transfer `n`.
-fn place(n: u128, units: u128) -> Command {
+fn place_hold(n: u128, units: u128) -> Command {
     Command::PlaceHold { transfer: transfer(n), asset: LTC, amount: Amount::new(units) }
 }
 
@@ -87,9 +87,9 @@ fn an_account_opens_once() {
 }
 
 #[test]
-fn nothing_happens_to_an_account_that_does_not_exist() {
+fn commands_on_an_unopened_account_are_refused() {
     let void = Command::VoidHold { transfer: transfer(1) };
-    for command in [credit(1), reverse(1), place(1, 1), post(1, 1, 0), void] {
+    for command in [credit(1), reverse(1), place_hold(1, 1), post(1, 1, 0), void] {
         given::<Account>([]).when(command).then_refused(ErrorCode::AccountState);
     }
 }
@@ -97,19 +97,19 @@ fn nothing_happens_to_an_account_that_does_not_exist() {
 #[test]
 fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     let history = [opened(), deposited(100)];
-    given::<Account>(history.clone()).when(place(1, 100)).then([held(1, 100)]);
-    given::<Account>(history.clone()).when(place(1, 101)).then_refused(ErrorCode::AccountOverdraw);
+    given::<Account>(history.clone()).when(place_hold(1, 100)).then([held(1, 100)]);
+    given::<Account>(history.clone()).when(place_hold(1, 101)).then_refused(ErrorCode::AccountOverdraw);
     let asset = Network::BITCOIN.native_asset();
     let other = Command::PlaceHold { transfer: transfer(1), asset, amount: Amount::new(1) };
     given::<Account>(history).when(other).then_refused(ErrorCode::AccountState);
     let history = [opened(), deposited(100), held(1, 60)];
-    given::<Account>(history.clone()).when(place(2, 41)).then_refused(ErrorCode::AccountOverdraw);
-    given::<Account>(history).when(place(1, 1)).then_refused(ErrorCode::HoldState);
+    given::<Account>(history.clone()).when(place_hold(2, 41)).then_refused(ErrorCode::AccountOverdraw);
+    given::<Account>(history).when(place_hold(1, 1)).then_refused(ErrorCode::HoldState);
 }
 
 /// The amount and the fee together can't exceed the hold, and the unused remainder is released.
 #[test]
-fn a_posted_hold_takes_no_more_than_it_set_aside() {
+fn posting_a_hold_charges_at_most_its_amount() {
     let history = [opened(), deposited(100), held(1, 60)];
     given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(ErrorCode::HoldState);
     given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(ErrorCode::HoldState);
@@ -131,7 +131,7 @@ fn a_posted_hold_takes_no_more_than_it_set_aside() {
 }
 
 #[test]
-fn the_client_does_not_pay_what_the_institution_bears_of_a_fee() {
+fn the_client_is_not_charged_the_institutions_share_of_a_fee() {
     let history = [opened(), deposited(100), held(1, 60)];
     let transfer = transfer(1);
     let institution_share = Amount::new(1_000);
@@ -200,9 +200,9 @@ fn a_reversal_beyond_what_is_available_leaves_an_overdraft() {
 
 #[test]
 fn an_overdraft_stops_holds_until_a_deposit_covers_it() {
-    let short = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
-    let history = [opened(), deposited(100), short];
-    given::<Account>(history.clone()).when(place(1, 1)).then_refused(ErrorCode::AccountOverdraft);
+    let overdrawn = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
+    let history = [opened(), deposited(100), overdrawn];
+    given::<Account>(history.clone()).when(place_hold(1, 1)).then_refused(ErrorCode::AccountOverdraft);
     let after = given::<Account>(history).when(credit(70)).then([posted(&[
         (CUSTODY, OVERDRAFT, 60, Purpose::OverdraftCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),
@@ -212,8 +212,8 @@ fn an_overdraft_stops_holds_until_a_deposit_covers_it() {
 
 #[test]
 fn an_overdraft_also_stops_a_hold_from_growing() {
-    let short = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
-    given::<Account>([opened(), deposited(100), held(1, 10), short])
+    let overdrawn = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
+    given::<Account>([opened(), deposited(100), held(1, 10), overdrawn])
         .when(Command::RaiseHold { transfer: transfer(1), amount: Amount::new(11) })
         .then_refused(ErrorCode::AccountOverdraft);
 }
@@ -222,8 +222,8 @@ fn an_overdraft_also_stops_a_hold_from_growing() {
 fn an_overflow_is_refused() {
     let full = [opened(), deposited(u128::MAX)];
     given::<Account>(full).when(credit(1)).then_refused(ErrorCode::AmountInvalid);
-    let short = posted(&[(OVERDRAFT, CUSTODY, u128::MAX, Purpose::Reversal)]);
-    given::<Account>([opened(), short]).when(reverse(1)).then_refused(ErrorCode::AmountInvalid);
+    let overdrawn = posted(&[(OVERDRAFT, CUSTODY, u128::MAX, Purpose::Reversal)]);
+    given::<Account>([opened(), overdrawn]).when(reverse(1)).then_refused(ErrorCode::AmountInvalid);
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn authenticator_data(rp: &str, flags: u8) -> Vec<u8> {
 }
 
 /// A correctly signed assertion over the given data, whether or not that data is valid.
-fn asserted(authenticator_data: Vec<u8>, client_data: &str) -> VoteEvidence {
+fn signed_assertion(authenticator_data: Vec<u8>, client_data: &str) -> VoteEvidence {
     let mut signed = authenticator_data.clone();
     signed.extend_from_slice(&Sha256::digest(client_data));
     let signature: Signature = secret().sign(&signed);
@@ -63,11 +63,11 @@ fn asserted(authenticator_data: Vec<u8>, client_data: &str) -> VoteEvidence {
 }
 
 fn valid_assertion() -> VoteEvidence {
-    asserted(authenticator_data(RP, FLAGS), &client_data())
+    signed_assertion(authenticator_data(RP, FLAGS), &client_data())
 }
 
 #[test]
-fn a_passkey_signs_only_the_approval_message_that_it_was_asked_about() {
+fn an_assertion_is_valid_only_for_its_approval_message() {
     assert!(passkey().check().is_ok());
     assert!(passkey().verify(TEXT, &valid_assertion()));
     assert!(!passkey().verify(&TEXT.replace("agree", "Agree"), &valid_assertion()));
@@ -75,15 +75,15 @@ fn a_passkey_signs_only_the_approval_message_that_it_was_asked_about() {
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(TEXT));
     let short =
         format!(r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{ORIGIN}"}}"#);
-    assert!(passkey().verify(TEXT, &asserted(authenticator_data(RP, 0b0000_0101), &short)));
+    assert!(passkey().verify(TEXT, &signed_assertion(authenticator_data(RP, 0b0000_0101), &short)));
 }
 
 #[test]
-fn client_data_that_differs_in_anything_is_refused() {
+fn tampered_client_data_is_refused() {
     let changed = |from: &str, to: &str| {
         let data = client_data();
         assert!(data.contains(from), "{from}");
-        asserted(authenticator_data(RP, FLAGS), &data.replacen(from, to, 1))
+        signed_assertion(authenticator_data(RP, FLAGS), &data.replacen(from, to, 1))
     };
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(TEXT));
     let padded = format!("{challenge}=");
@@ -108,16 +108,16 @@ fn client_data_that_differs_in_anything_is_refused() {
     }
     for trailing in [" x", "{}", "\0"] {
         let data = client_data() + trailing;
-        assert!(!passkey().verify(TEXT, &asserted(authenticator_data(RP, FLAGS), &data)));
+        assert!(!passkey().verify(TEXT, &signed_assertion(authenticator_data(RP, FLAGS), &data)));
     }
     let long = client_data().replacen("do not", &"x".repeat(4_096), 1);
-    assert!(!passkey().verify(TEXT, &asserted(authenticator_data(RP, FLAGS), &long)));
+    assert!(!passkey().verify(TEXT, &signed_assertion(authenticator_data(RP, FLAGS), &long)));
 }
 
 /// The authenticator data must name the relying party, and report the user as present and verified.
 #[test]
 fn an_authenticator_must_confirm_the_relying_party_and_user() {
-    let with = |data| passkey().verify(TEXT, &asserted(data, &client_data()));
+    let with = |data| passkey().verify(TEXT, &signed_assertion(data, &client_data()));
     assert!(!with(authenticator_data("evil.test", FLAGS)));
     assert!(!with(authenticator_data("approve.custody.example", FLAGS)));
     // User presence or verification is missing, or attested credential data (bit 6) or extensions
@@ -168,7 +168,7 @@ fn the_signature_covers_the_authenticator_and_client_data() {
 /// ECDSA is malleable: `(r, s)` and `(r, -s)` are both valid, and authenticators and hardware keys
 /// produce either.
 #[test]
-fn both_forms_of_an_ecdsa_signature_are_valid() {
+fn high_s_and_low_s_signatures_are_both_valid() {
     let VoteEvidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
     else {
         unreachable!()
@@ -242,8 +242,8 @@ fn only_valid_keys_of_the_relying_party_are_enrolled() {
     ] {
         assert!(!with(credential, rp_id, origin), "{rp_id} {origin}");
     }
-    let whole = secret().verifying_key().to_encoded_point(false);
-    for bytes in [whole.as_bytes().to_vec(), vec![2; 32], [vec![2], vec![0xff; 32]].concat()] {
+    let uncompressed = secret().verifying_key().to_encoded_point(false);
+    for bytes in [uncompressed.as_bytes().to_vec(), vec![2; 32], [vec![2], vec![0xff; 32]].concat()] {
         let refusal = ApprovalKey::P256 { key: Bytes(bytes) }.check().expect_err("no key");
         assert_eq!(refusal.code, ErrorCode::ApprovalKeyInvalid);
     }
@@ -252,7 +252,7 @@ fn only_valid_keys_of_the_relying_party_are_enrolled() {
 }
 
 #[test]
-fn keys_and_evidence_have_one_spelling() {
+fn keys_and_evidence_round_trip_through_json() {
     let json = serde_json::to_string(&passkey()).expect("JSON");
     assert!(json.starts_with(r#"{"webauthn":{"key":"0"#), "{json}");
     assert_eq!(serde_json::from_str::<ApprovalKey>(&json).ok(), Some(passkey()));

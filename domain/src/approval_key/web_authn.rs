@@ -47,8 +47,8 @@ pub(super) fn verify(
     client_data: &Bytes,
     signature: &Bytes,
 ) -> bool {
-    if !client_data_fits(client_data, text, origin)
-        || !authenticator_data_fits(authenticator_data, rp_id)
+    if !is_client_data_valid(client_data, text, origin)
+        || !is_authenticator_data_valid(authenticator_data, rp_id)
     {
         return false;
     }
@@ -65,7 +65,7 @@ fn challenge(text: &str) -> String {
 }
 
 /// Checks the client data (§7.2 steps 7 to 13).
-fn client_data_fits(client_data: &Bytes, text: &str, origin: &str) -> bool {
+fn is_client_data_valid(client_data: &Bytes, text: &str, origin: &str) -> bool {
     if client_data.as_slice().len() > MAX_CLIENT_DATA_BYTES {
         return false;
     }
@@ -82,7 +82,7 @@ fn client_data_fits(client_data: &Bytes, text: &str, origin: &str) -> bool {
 
 /// Checks the authenticator data (§7.2 steps 15 to 18). It must be exactly 37 bytes: the hash of
 /// the relying party ID (32), the flags (1) and the counter (4).
-fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
+fn is_authenticator_data_valid(authenticator_data: &Bytes, rp_id: &str) -> bool {
     let Some(bytes) = authenticator_data.array::<37>() else { return false };
     let Some((rp_id_hash, [flags, ..])) = bytes.split_first_chunk::<32>() else { return false };
     let flags = *flags;

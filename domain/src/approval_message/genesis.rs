@@ -6,7 +6,7 @@
 
 use super::{
     Message,
-    governance::{describe_running, describe_user, quorums, witnesses},
+    governance::{describe_build, describe_user, quorums, witnesses},
     phrase, policy,
 };
 use crate::{
@@ -53,7 +53,7 @@ fn describe_signer(signer: &Enrollment) -> Message {
         .line(phrase!("  identity {}", identity_key))
         .line(phrase!("  sealing {}", sealing_key))
         .lines(
-            running.iter().map(|running| phrase!("  says it runs {}", describe_running(running))),
+            running.iter().map(|running| phrase!("  says it runs {}", describe_build(running))),
         )
         .line(link)
         .lines(label.iter().map(|label| phrase!("  known as {}", label)))

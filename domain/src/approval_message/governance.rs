@@ -42,7 +42,7 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
 }
 
 /// Describes the build that a signer reports running, and its HSM if it has one.
-pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
+pub(crate) fn describe_build(running: &SignerBuild) -> Phrase {
     let SignerBuild { build, hsm } = running;
     phrase!("SHA-256 {}{}", build, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
 }

@@ -116,7 +116,7 @@ pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) 
         .line(phrase!("Read up to: entry {} with leaf {}", head.position, head.leaf))
         .line(phrase!("At: {}", at))
         .line(phrase!("Seal: {}", seal))
-        .and(running_lines(running))
+        .and(build_lines(running))
         .lines(custodians.iter().map(|custodian| phrase!("Custodian: {}", custodian)))
         .line(phrase!("Responses: SHA-256 {}", responses))
         .to_string()
@@ -128,11 +128,11 @@ pub fn build_report(log: LogId, signer: SignerId, running: &SignerBuild, at: Tim
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
         .line(phrase!("At: {}", at))
-        .and(running_lines(running))
+        .and(build_lines(running))
         .to_string()
 }
 
-fn running_lines(running: &SignerBuild) -> Message {
+fn build_lines(running: &SignerBuild) -> Message {
     let SignerBuild { build, hsm } = running;
     Message::default()
         .line(phrase!("Build: SHA-256 {}", build))

@@ -307,7 +307,7 @@ fn current_requirements(
         let reason = format!("{}: {}", refusal.code, refusal.reason);
         Refusal::new(ErrorCode::SignerPolicy, reason)
     };
-    let decided = decision::judge_again(state, &request.intent, request)?;
+    let decided = decision::reevaluate(state, &request.intent, request)?;
     let quorums = decided.allowed().map_err(refused)?;
     decision::check_released(request, decided.delay_s, now)?;
     Ok((quorums.clone(), decided.delay_s))
@@ -353,7 +353,7 @@ pub(super) fn required_delay_by_own_clock(
     if returns == Some(ReturnPurpose::Cancellation) || request.is_automatic() {
         return Ok(0);
     }
-    let decided = decision::judge_by_own_clock(state, request, arrived_at, late)?;
+    let decided = decision::reevaluate_by_own_clock(state, request, arrived_at, late)?;
     let quorums = decided.allowed().map_err(|Refusal { code, reason }| {
         let reason =
             format!("the log's dates allow it, this signer's clock doesn't: {code}: {reason}");

@@ -94,11 +94,11 @@ impl State {
             allowance.is_over = transfer.is_confirmed();
             allowance.revocation = (transfer.is_open() || transfer.is_confirmed()).then_some(id);
         }
-        self.forget_allowance(call);
+        self.prune_allowance(call);
     }
 
     /// Prunes an allowance once its call has been pruned and no reorg can restore it.
-    pub(crate) fn forget_allowance(&mut self, call: TransferId) {
+    pub(crate) fn prune_allowance(&mut self, call: TransferId) {
         let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
             allowance.is_over && allowance.revocation.is_none_or(|id| !self.transfer(id).is_open())
         });

@@ -192,7 +192,7 @@ pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
             let TransferEvent::MaxFeeRaised(raised) = event else { return refuse_member(batch) };
             following = following.and(raise_max_fee(state, batch, *id, raised)?);
         } else if let Some(attempts) = transfer.watched().filter(|_| transfer.is_batch()) {
-            following = following.and(follow(state, attempts, event)?);
+            following = following.and(member_events(state, attempts, event)?);
         }
     }
     Ok(events.and(following))
@@ -217,7 +217,7 @@ fn raise_max_fee(
 }
 
 /// Returns the members' events that follow from an event of their batch.
-fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
+fn member_events(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
     let members = members_of(state, batch.request.withdrawals())?;
     // After abstentions no signature exists or ever will, so the members return to being approved
     // transfers. But if a quorum has approved the batch's cancellation, they fail with it.

@@ -64,7 +64,7 @@ pub fn allowance_transfer(
     now: Timestamp,
 ) -> Result<InternalRequested, Refusal> {
     let (wallet, token, approve) = if let Some(allowance) = state.allowances.get(&call) {
-        check_stands(state, allowance)?;
+        check_granted(state, allowance)?;
         (allowance.wallet, &allowance.token, Call::approve(&allowance.spender, Amount::ZERO)?)
     } else {
         let intent = check_member(state, call, now, now)?.intent;
@@ -135,7 +135,7 @@ pub(super) fn check_internal_transfer(
 }
 
 /// Checks that the grant is signed, and that the allowance has not ended and has no revocation yet.
-fn check_stands(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
+fn check_granted(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
     if allowance.is_over || allowance.revocation.is_some() {
         return ErrorCode::TransferState.refuse("its allowance has ended");
     }
@@ -153,7 +153,7 @@ pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
         return Ok(());
     }
     match state.allowances.get(&id) {
-        Some(allowance) => check_stands(state, allowance),
+        Some(allowance) => check_granted(state, allowance),
         None => ErrorCode::TransferState.refuse("the call needs an allowance first"),
     }
 }

@@ -179,7 +179,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
     let active_wallet = state.active_wallet(wallet)?;
     // A token's contract can report deposits that can't be spent, so stop crediting it while the
     // wallet has a shortfall.
-    if !asset.is_native() && state.reconciliation.lacks(wallet, asset) {
+    if !asset.is_native() && state.reconciliation.has_shortfall(wallet, asset) {
         let reason = format!(
             "the wallet has less of {asset} on its chain than in the log: that discrepancy must be \
              resolved first"
@@ -205,7 +205,7 @@ fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
 }
 
 /// Returns the token deposits in the same output as the native asset deposit `native`.
-fn tokens_beside<'a>(
+fn tokens_in_same_output<'a>(
     state: &'a State,
     native: &DepositSeen,
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
@@ -228,13 +228,13 @@ pub(crate) fn uncredited_tokens<'a>(
     if !seen.asset.is_native() || !seen.asset.network().funds().has_utxos() {
         return Ok(Vec::new());
     }
-    let tokens = tokens_beside(state, seen)?.into_iter();
+    let tokens = tokens_in_same_output(state, seen)?.into_iter();
     Ok(tokens.filter(|(id, _)| state.deposit(*id).is_waiting()).collect())
 }
 
 /// Builds the UTXO of a native asset deposit, including the tokens in the same output.
 fn utxo(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
-    let tokens = tokens_beside(state, seen)?.into_iter();
+    let tokens = tokens_in_same_output(state, seen)?.into_iter();
     Ok(Utxo {
         outpoint: outpoint(seen)?,
         amount: seen.amount,

@@ -163,7 +163,7 @@ fn check_destination(
     } else {
         limits.to
     };
-    match gas_for(state, requested, collecting_wallet)? {
+    match gas_top_up_path(state, requested, collecting_wallet)? {
         Some(address) => check_gas(state, wallet, &requested.intent, address, limits),
         None => check_worth(state, &requested.intent),
     }
@@ -202,15 +202,15 @@ pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
 /// Returns `None` if the transfer pools funds in `collecting_wallet`, and refuses any other
 /// destination. Ownership of the address is taken from the log here, and signers verify it by
 /// deriving the address again.
-fn gas_for(
+fn gas_top_up_path(
     state: &State,
     requested: &InternalRequested,
     collecting_wallet: WalletId,
 ) -> Result<Option<AddressPath>, Refusal> {
     let InternalRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
-    let nowhere = || refuse(format!("an internal transfer can't go to {}", intent.destination));
+    let refuse_destination = || refuse(format!("an internal transfer can't go to {}", intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
-    let Some(DerivedAddress { path, .. }) = derived.copied() else { return nowhere() };
+    let Some(DerivedAddress { path, .. }) = derived.copied() else { return refuse_destination() };
     let is_collected = *to == collecting_wallet;
     let stays = *to == intent.wallet;
     let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
@@ -222,7 +222,7 @@ fn gas_for(
         // A deposit address may receive only gas, and only from the same wallet's omnibus address.
         (stays && *from == AddressPath::OMNIBUS, Some(path))
     };
-    if is_allowed { Ok(gas_address) } else { nowhere() }
+    if is_allowed { Ok(gas_address) } else { refuse_destination() }
 }
 
 /// Allows a gas top-up only where a token is waiting to be swept, and only once per credited

@@ -55,10 +55,10 @@ pub(super) fn back_up(
     let text = approval_message::backup(governance.log, id, &backed_up);
     check_report(state, signer, &text, &backed_up.signature)?;
     check_time(backed_up.taken_at, now)?;
-    let stranger = backed_up.officers.iter().find(|id| !governance.users.contains_key(id));
-    if let Some(stranger) = stranger {
+    let unknown_user = backed_up.officers.iter().find(|id| !governance.users.contains_key(id));
+    if let Some(unknown_user) = unknown_user {
         return ErrorCode::KeyBackup
-            .refuse(format!("user {stranger} is not in the governance configuration"));
+            .refuse(format!("user {unknown_user} is not in the governance configuration"));
     }
     state.decide_key(id, key::Command::BackUp(backed_up))
 }

@@ -60,7 +60,7 @@ pub use own_node::node_room;
 pub(crate) use payment::{check_attempt, check_released};
 pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
-pub(crate) use request::{judge_again, judge_by_own_clock};
+pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
 pub(crate) use screening::check_transfer as check_cleared;
 pub use screening::{ScreeningStatus, checks_of, newest_result, objection, screening_status};
 pub use signers::{check_builds, check_trusted};
@@ -287,7 +287,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),
         C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),
         C::FailTransfer { transfer, reason, abstentions } => {
-            stuck::check_gap(state, transfer)?;
+            stuck::check_nonce_gap(state, transfer)?;
             payment::fail(state, transfer, &reason, abstentions)
         }
         C::FailTransferOnChain { transfer, attempt, fee, reason, block: _ } => {

@@ -79,7 +79,7 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             let DiscrepancyKind::Balance { wallet, asset, address, .. } = discrepancy else {
                 return None;
             };
-            let booked = booked_at(state, *wallet, address.as_ref()?, *asset)?;
+            let booked = ledger_balance_at(state, *wallet, address.as_ref()?, *asset)?;
             hash_with_wallet(state, *wallet, &(discrepancy, booked))
         }
         AttestedFact::Paid(id) => {
@@ -115,10 +115,10 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
 /// Returns `None` while a deposit to the address is still confirming or a transfer's outcome is
 /// unverified, because either could look like a surplus. This scans a week of deposits, which is
 /// acceptable because it runs rarely.
-fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
+fn ledger_balance_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
     let active_wallet = state.active_wallet(wallet).ok()?;
     let path = active_wallet.addresses.get(address)?.path;
-    if has_doubtful_transfer(state, wallet, address, path) {
+    if has_unverified_transfer(state, wallet, address, path) {
         return None;
     }
     let account = active_wallet.funds.balance().ok()?.at(path);
@@ -138,7 +138,7 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
 /// Whether the address's balance depends on a transfer whose outcome only the server vouches for:
 /// an outgoing payment that was reverted or is not yet attested, or an incoming internal transfer
 /// that is not yet confirmed.
-fn has_doubtful_transfer(
+fn has_unverified_transfer(
     state: &State,
     wallet: WalletId,
     address: &Address,

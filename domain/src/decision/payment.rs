@@ -118,7 +118,7 @@ pub(super) fn authorize(
         let from = request.sender();
         let sums = intent.set_aside()?;
         let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, sums };
-        Ok::<_, Refusal>(wallet::Command::ReserveNonce(reserved))
+        Ok::<_, Refusal>(wallet::Command::ReserveBalance(reserved))
     };
     let reserve = match spends {
         Spends::Utxos(outpoints) => {
@@ -217,7 +217,7 @@ pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) ->
 
 /// Voids the remaining proposals of a transfer that has ended: the one for the payment, and any for
 /// its cancellation.
-pub(crate) fn burn_all(state: &State, transfer: &Transfer, reason: &str) -> DecisionResult {
+pub(crate) fn void_all_proposals(state: &State, transfer: &Transfer, reason: &str) -> DecisionResult {
     let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
@@ -285,7 +285,7 @@ pub(super) fn fail(
     }
     let fail = transfer::Command::Fail { reason: reason.to_owned(), abstentions };
     let events = state.decide_transfer(id, fail)?;
-    Ok(events.and(release(state, intent)?).and(burn_all(state, transfer, reason)?))
+    Ok(events.and(release(state, intent)?).and(void_all_proposals(state, transfer, reason)?))
 }
 
 /// Releases the account holds and any wallet reservation of a transfer that ends without a payment.
@@ -307,7 +307,7 @@ pub(super) fn end(
 ) -> DecisionResult {
     let intent = &state.request(id)?.intent;
     let events = state.decide_transfer(id, command)?;
-    Ok(events.and(holds::void(state, intent)?).and(burn_all(state, state.transfer(id), reason)?))
+    Ok(events.and(holds::void(state, intent)?).and(void_all_proposals(state, state.transfer(id), reason)?))
 }
 
 /// Stops a transfer on one security officer's authority. Once signers may have seen an attempt,
@@ -347,5 +347,5 @@ pub(super) fn fail_on_chain(
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
-        .and(burn_all(state, transfer, reason)?))
+        .and(void_all_proposals(state, transfer, reason)?))
 }

@@ -7,7 +7,7 @@
 //!
 //! What each kind of subject does once approved is in `proposal/kinds/`.
 
-use super::{DecisionResult, Events, request::judge_again};
+use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Stream, Timestamp, UserId,
     approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
@@ -46,7 +46,7 @@ pub(super) fn open(
 ) -> DecisionResult {
     let NewProposal { id, initiator, expires_at } = new_proposal;
     let governance = state.governance.in_force()?;
-    governance.may_ask(initiator, &subject)?;
+    governance.check_may_propose(initiator, &subject)?;
     check_open_count(state, initiator, &subject)?;
     let delay_s = subject.question().delay_s(governance);
     let policy_version = governance.policy.version;
@@ -209,7 +209,7 @@ fn required(state: &State, votes: &Votes) -> Option<Quorums> {
     }
     let Subject::Transfer(transfer) = &votes.opened.subject else { return None };
     let request = state.transfers.get(&transfer.intent.transfer)?.request()?;
-    let decided = judge_again(state, &request.intent, request).ok()?;
+    let decided = reevaluate(state, &request.intent, request).ok()?;
     decided.allowed().ok().cloned()
 }
 

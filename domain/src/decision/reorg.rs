@@ -17,7 +17,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
     let events = state.decide_transfer(id, transfer::Command::Revert)?;
-    own_node::check_undo(state, payment)?;
+    own_node::check_reverted_withdrawal(state, payment)?;
     Ok(events
         .and(holds::restore(state, payment)?)
         .and(reserve_again(state, id, payment)?)

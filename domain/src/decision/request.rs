@@ -36,7 +36,7 @@ pub(super) fn request(
     now: Timestamp,
 ) -> DecisionResult {
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
-    screening::check_listed(state, &intent.destination)?;
+    screening::check_not_sanctioned(state, &intent.destination)?;
     let account = state.active_account(intent.account)?;
     // An account with `only_to` contains a held deposit, which can go only to its sender or to an
     // authority. The client's eligibility for withdrawals is irrelevant then.
@@ -91,8 +91,8 @@ pub(super) fn record_request(
     }
     // The destination must receive something even at the max fee.
     intent.amount_after_fee(intent.max_fee)?;
-    let judged = JudgedRequest { intent, refills, initiator, client, at: now, priced: None };
-    let decided = evaluate(state, &governance.policy, &judged, None)?;
+    let input = RequestInput { intent, refills, initiator, client, at: now, priced: None };
+    let decided = evaluate(state, &governance.policy, &input, None)?;
     let needs_screening = decided.allowed().is_ok() && !decided.checks.is_empty();
     if needs_screening {
         // Opening the proposal validates the expiry, but that happens only after screening. Check
@@ -138,8 +138,8 @@ pub(super) fn transfer_subject(
         || paid_successor(&state.wallets, intent).map(|_| Label::own_at_successor());
     let own_wallet = refilled_wallet(request).map(Label::own_wallet);
     // The allowlist's wildcard `any` matches every address, so our own label must take precedence.
-    let is_anybody = listed.is_some_and(|destination| destination.address.is_any());
-    let label = if is_anybody { own_at_successor().or(label) } else { label };
+    let is_wildcard = listed.is_some_and(|destination| destination.address.is_any());
+    let label = if is_wildcard { own_at_successor().or(label) } else { label };
     let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
         Refusal::new(ErrorCode::DestinationAllowlist, "the destination is not on the allowlist")
     })?;
@@ -274,12 +274,12 @@ pub fn judge(
     requested: (UserId, ClientId, Timestamp, Option<&Valuation>),
 ) -> Result<PolicyDecision, Refusal> {
     let (initiator, client, at, priced) = requested;
-    let judged = JudgedRequest { intent, refills: None, initiator, client, at, priced };
-    evaluate(state, policy, &judged, None)
+    let input = RequestInput { intent, refills: None, initiator, client, at, priced };
+    evaluate(state, policy, &input, None)
 }
 
 /// The part of a [`PolicyInput`] that comes from the request rather than from the state.
-struct JudgedRequest<'a> {
+struct RequestInput<'a> {
     intent: &'a Intent,
     /// The receiving wallet, if the transfer is a refill.
     refills: Option<WalletId>,
@@ -293,10 +293,10 @@ struct JudgedRequest<'a> {
 fn evaluate(
     state: &State,
     policy: &Policy,
-    judged: &JudgedRequest<'_>,
+    input: &RequestInput<'_>,
     late: Option<&LateRequests>,
 ) -> Result<PolicyDecision, Refusal> {
-    let JudgedRequest { intent, refills, initiator, client, at, priced } = *judged;
+    let RequestInput { intent, refills, initiator, client, at, priced } = *input;
     let governance = state.governance.in_force()?;
     let wallet_tier = state.active_wallet(intent.wallet)?.tier;
     let groups = governance.groups();
@@ -316,27 +316,27 @@ fn evaluate(
 
 /// Rebuilds the evaluation input of a recorded request. Refuses internal transfers that have no
 /// initiator, to which policy rules don't apply.
-fn judged_again<'a>(
+fn recorded_input<'a>(
     intent: &'a Intent,
     request: &'a TransferRequest,
-) -> Result<JudgedRequest<'a>, Refusal> {
+) -> Result<RequestInput<'a>, Refusal> {
     let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
     else {
         return ErrorCode::InternalTransfer
             .refuse("the policy has no rules for internal transfers");
     };
     let refills = refilled_wallet(request);
-    Ok(JudgedRequest { intent, refills, initiator, client, at, priced: request.priced.as_ref() })
+    Ok(RequestInput { intent, refills, initiator, client, at, priced: request.priced.as_ref() })
 }
 
 /// Evaluates the current policy for a recorded request, at that request's time and price.
-pub(crate) fn judge_again(
+pub(crate) fn reevaluate(
     state: &State,
     intent: &Intent,
     request: &TransferRequest,
 ) -> Result<PolicyDecision, Refusal> {
     let policy = state.policy()?;
-    evaluate(state, policy, &judged_again(intent, request)?, None)
+    evaluate(state, policy, &recorded_input(intent, request)?, None)
 }
 
 /// Returns the receiving wallet if the request is between our own wallets.
@@ -349,17 +349,17 @@ fn refilled_wallet(request: &TransferRequest) -> Option<WalletId> {
 /// With `arrived_at`, the transfer is evaluated as if it had been requested then, at the latest
 /// price. The requests in `late` count toward the velocity windows in which they reached the
 /// signer.
-pub(crate) fn judge_by_own_clock(
+pub(crate) fn reevaluate_by_own_clock(
     state: &State,
     request: &TransferRequest,
     arrived_at: Option<Timestamp>,
     late: &LateRequests,
 ) -> Result<PolicyDecision, Refusal> {
     let policy = state.policy()?;
-    let mut judged = judged_again(&request.intent, request)?;
+    let mut input = recorded_input(&request.intent, request)?;
     if let Some(arrived_at) = arrived_at {
-        judged.at = arrived_at;
-        judged.priced = None;
+        input.at = arrived_at;
+        input.priced = None;
     }
-    evaluate(state, policy, &judged, Some(late))
+    evaluate(state, policy, &input, Some(late))
 }

@@ -191,13 +191,13 @@ pub fn newest_result<'a>(
 /// each check, the first of `screened_subjects` that has a result decides.
 fn status_of(
     state: &State,
-    asked_about: &[ScreeningSubject],
+    screened_subjects: &[ScreeningSubject],
     checks: &BTreeMap<ScreeningCheck, u64>,
     now: Timestamp,
 ) -> ScreeningStatus {
     let mut waits = BTreeMap::new();
     for (check, max_age_s) in checks {
-        let party = match asked_about.iter().find_map(|about| newest_result(state, about, check)) {
+        let party = match screened_subjects.iter().find_map(|about| newest_result(state, about, check)) {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
             Some(newest) if newest.verdict == ScreeningVerdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");
@@ -227,20 +227,20 @@ fn transfer_status(
     let check_client = || if is_held { Ok(()) } else { clients::check_active(state, client) };
     // Recheck the account's restriction: compliance officers may have changed its permitted address
     // since the request.
-    let result = check_listed(state, &intent.destination)
+    let result = check_not_sanctioned(state, &intent.destination)
         .and_then(|()| accounts::check_restricted(state, intent))
         .and_then(|()| check_client());
     if let Err(refusal) = result {
         return Ok(ScreeningStatus::Refused(refusal));
     }
-    let checks = request::judge_again(state, intent, request)?.checks;
+    let checks = request::reevaluate(state, intent, request)?.checks;
     let network = intent.network();
     let address = intent.destination.clone();
-    let asked_about = [
+    let screened_subjects = [
         ScreeningSubject::Transfer(intent.transfer),
         ScreeningSubject::Address { network, address, client },
     ];
-    let status = status_of(state, &asked_about, &checks, now);
+    let status = status_of(state, &screened_subjects, &checks, now);
     Ok(if are_lists_current(state, now)? {
         status
     } else {
@@ -255,7 +255,7 @@ fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label
 }
 
 /// Refuses an address that is on a required sanctions list. No approval can override this.
-pub(crate) fn check_listed(state: &State, address: &Address) -> Result<(), Refusal> {
+pub(crate) fn check_not_sanctioned(state: &State, address: &Address) -> Result<(), Refusal> {
     let Some(list) = list_with(state, address)? else { return Ok(()) };
     ErrorCode::DestinationListed.refuse(format!("{address} is on the list {list}"))
 }
@@ -297,7 +297,7 @@ fn deposit_status(
     }
     let about = ScreeningSubject::Deposit(id);
     let is_allowed = newest_result(state, &about, &ScreeningCheck::Lists).is_some();
-    let needs_human = !is_allowed && is_suspicious(state, seen)?;
+    let needs_human = !is_allowed && needs_sender_review(state, seen)?;
     if needs_human && is_from_listed(state, seen)? == Some(true) {
         // Anyone can send dust from a listed address, so go straight to manual review and request
         // no other checks.
@@ -348,7 +348,7 @@ pub fn checks_of(
     match about {
         ScreeningSubject::Transfer(id) => {
             let request = state.request(*id)?;
-            Ok(request::judge_again(state, &request.intent, request)?.checks)
+            Ok(request::reevaluate(state, &request.intent, request)?.checks)
         }
         ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen();
@@ -372,7 +372,7 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
 
 /// Whether compliance officers must review the deposit's source addresses: one is listed, or they
 /// are unknown and the policy has compliance rules.
-fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
+fn needs_sender_review(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some();
     Ok(is_from_listed(state, seen)?.unwrap_or(has_rules))
 }
@@ -430,7 +430,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     // The server's job has checked the age of the results, and signers check it by their own
     // clocks. Here they only need to be valid as of the request time.
     check_transfer(state, request, at)?;
-    let decided = request::judge_again(state, &request.intent, request)?;
+    let decided = request::reevaluate(state, &request.intent, request)?;
     let quorums = decided.allowed()?.clone();
     let subject = request::transfer_subject(state, request, &decided, at)?;
     let events = state.decide_transfer(id, transfer::Command::Clear)?;
@@ -506,7 +506,7 @@ pub(crate) fn check_proposed(
         }
         // Otherwise the clearance would also cover source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
-            if !is_suspicious(state, deposits::seen(state, *id)?)? =>
+            if !needs_sender_review(state, deposits::seen(state, *id)?)? =>
         {
             "no list names its source addresses"
         }

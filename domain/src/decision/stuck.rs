@@ -66,7 +66,7 @@ pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
 
 /// Refuses to fail a transfer if that would leave a nonce gap, which would block later transfers
 /// forever.
-pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
+pub(super) fn check_nonce_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     let Ok(request) = state.request(id) else { return Ok(()) };
     let wallet = state.active_wallet(request.intent.wallet)?;
     if wallet.funds.leaves_gap(id) {

@@ -46,7 +46,7 @@ fn a_deposit_is_seen_once_per_block() {
 }
 
 #[test]
-fn a_deposit_with_too_long_names_is_refused() {
+fn a_deposit_with_an_oversized_location_or_block_hash_is_refused() {
     let long = "7".repeat(MAX_NAME_BYTES + 1);
     let place = DepositSeen { place: long.clone(), ..seen(1) };
     let block = DepositSeen { block: BlockRef { height: 1, hash: long.into() }, ..seen(1) };
@@ -73,7 +73,7 @@ fn a_deposit_is_credited_once_it_has_enough_confirmations() {
 }
 
 #[test]
-fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
+fn a_coinbase_or_peg_out_is_not_credited_before_it_matures() {
     for (origin, matures) in [(DepositOrigin::Coinbase, 100), (DepositOrigin::PegOut, 6)] {
         let arrived = || DepositEvent::from(DepositSeen { origin, ..seen(1) });
         given::<Deposit>([arrived()])
@@ -105,7 +105,7 @@ fn a_reverted_deposit_can_return_in_another_block() {
 
 /// After a reorg, a contract call is executed again and may pay a different amount or recipient.
 #[test]
-fn a_deposit_that_returns_is_what_the_new_block_says() {
+fn a_deposit_seen_again_takes_its_details_from_the_new_block() {
     let less =
         DepositSeen { amount: Amount::new(1), account: AccountId(Uuid::from_u128(3)), ..seen(2) };
     let again = SeenAgain { seen: less.clone() };

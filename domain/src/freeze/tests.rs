@@ -66,7 +66,7 @@ fn a_freeze_covers_its_wallet_client_destination_or_everything() {
 }
 
 #[test]
-fn a_freeze_of_something_else_covers_nothing_here() {
+fn a_freeze_with_an_unrelated_scope_does_not_block_a_transfer() {
     let network = Network::BITCOIN_REGTEST;
     let others = [
         set(1, FreezeScope::Wallet(WalletId(Uuid::from_u128(0x52)))),
@@ -102,7 +102,7 @@ fn an_id_is_used_once_and_a_repeated_freeze_changes_nothing() {
 /// Lifting each freeze takes a quorum, so without this cap a stolen API token could block payments
 /// indefinitely.
 #[test]
-fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
+fn an_officer_can_set_at_most_two_freezes_per_scope() {
     let everything = |n| set(n, FreezeScope::Everything);
     let frozen = given::<Freezes>([everything(1).into()]);
     frozen.when(Command::Set(everything(2))).then([everything(2).into()]);

@@ -79,7 +79,7 @@ impl ActiveGovernance {
     /// # Errors
     ///
     /// [`ErrorCode::RoleMissing`] if it lacks the initiator roles for this kind of proposal.
-    pub fn may_ask(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
+    pub fn check_may_propose(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
         // The only transfers that the server proposes are refills of wallets that run low.
         if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());

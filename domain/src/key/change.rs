@@ -91,8 +91,8 @@ impl KeyChange {
         if active.plan.protocol.scheme() != KeyScheme::Threshold {
             return refuse_plan("only an MPC key can have its shares changed".to_owned());
         }
-        if let Some(stranger) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
-            return refuse_plan(format!("signer {stranger} does not hold the key"));
+        if let Some(non_participant) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
+            return refuse_plan(format!("signer {non_participant} does not hold the key"));
         }
         let mut after = active.participants.clone();
         after.retain(|_, participant| !self.dropped.contains(participant));

@@ -67,15 +67,15 @@ fn fail() -> Command {
 }
 
 #[test]
-fn a_key_is_requested_once_with_a_plan_that_can_work() {
+fn a_key_is_requested_once_with_a_valid_plan() {
     let proposal = ProposalId(Uuid::from_u128(8));
     let request = |plan| KeyRequest { plan, cosigners: Vec::new(), proposal };
-    let ask =
+    let request_key =
         |plan| Command::Request { request: request(plan), initiator: UserId(Uuid::from_u128(7)) };
-    given::<Key>([]).when(ask(plan())).then([requested()]);
-    given::<Key>([requested()]).when(ask(plan())).then_refused(ErrorCode::IdTaken);
+    given::<Key>([]).when(request_key(plan())).then([requested()]);
+    given::<Key>([requested()]).when(request_key(plan())).then_refused(ErrorCode::IdTaken);
     given::<Key>([])
-        .when(ask(CeremonyPlan { threshold: 3, ..plan() }))
+        .when(request_key(CeremonyPlan { threshold: 3, ..plan() }))
         .then_refused(ErrorCode::CeremonyPlan);
 }
 
@@ -135,7 +135,7 @@ fn only_an_unfinished_ceremony_can_fail() {
 }
 
 #[test]
-fn a_participants_number_is_its_place_in_the_plan() {
+fn a_participants_index_is_its_position_in_the_plan() {
     assert_eq!(plan().index_of(signer(2)), Some(2));
     assert_eq!(plan().index_of(signer(3)), None);
 }
@@ -148,7 +148,7 @@ fn a_log_with_a_key_but_no_ceremony_is_corrupt() {
 }
 
 #[test]
-fn a_key_gets_a_wallet_only_after_it_has_shown_that_it_can_sign() {
+fn a_key_is_assigned_only_after_its_proof_of_possession() {
     let assigned = || Command::Assign(Assigned { wallet: WalletId(Uuid::from_u128(1)) });
     given::<Key>(unproven()).when(assigned()).then_refused(ErrorCode::KeyUnproven);
     given::<Key>(unproven()).when(Command::Prove(proof(2))).then_refused(ErrorCode::KeyState);
@@ -186,7 +186,7 @@ fn a_round_begins_after_all_have_published_the_one_before() {
 
 /// An HSM key isn't split into shares: every participant has the whole key, so the threshold is 1.
 #[test]
-fn a_whole_key_has_1_to_10_participants_of_whom_any_one_signs() {
+fn an_hsm_key_has_1_to_10_participants_and_a_threshold_of_1() {
     let whole = |threshold, n| CeremonyPlan {
         protocol: Protocol::Pkcs11Secp256k1,
         threshold,
@@ -201,7 +201,7 @@ fn a_whole_key_has_1_to_10_participants_of_whom_any_one_signs() {
 }
 
 #[test]
-fn the_first_participant_confirms_a_whole_key_before_the_others() {
+fn the_first_participant_confirms_an_hsm_key_before_the_others() {
     let pool = CeremonyPlan { protocol: Protocol::Pkcs11P256, threshold: 1, ..plan() };
     let proposal = ProposalId(Uuid::from_u128(8));
     let request = CeremonyRequested {

@@ -16,7 +16,7 @@ fn quoted(minor_units: u128, seconds: u64) -> Quoted {
 }
 
 #[test]
-fn the_newest_price_counts() {
+fn a_newer_price_replaces_the_last_one() {
     let prices = given::<Prices>([quoted(9_000, 1).into()])
         .when(quoted(9_100, 2))
         .then([quoted(9_100, 2).into()]);

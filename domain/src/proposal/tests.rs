@@ -122,12 +122,12 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
 }
 
 /// Makes every member of the quorum's groups eligible to vote.
-fn everybody(opened: &Opened) -> Approvers {
+fn all_eligible(opened: &Opened) -> Approvers {
     Approvers { able: opened.quorums.users(), ..Approvers::default() }
 }
 
 fn vote(opened: &Opened, n: u128, vote: Vote) -> Command {
-    let approvers = everybody(opened);
+    let approvers = all_eligible(opened);
     Command::Vote { vote: signed(opened, n, vote), approvers, now: at(1) }
 }
 
@@ -156,10 +156,10 @@ fn open(opened: &Opened) -> Command {
 
 #[test]
 fn a_proposal_is_opened_once_and_with_a_reachable_quorum() {
-    let question = opened(2, &[2, 3, 4]);
-    given::<Proposal>([]).when(open(&question)).then([question.clone().into()]);
-    given::<Proposal>([question.clone().into()])
-        .when(open(&question))
+    let proposal = opened(2, &[2, 3, 4]);
+    given::<Proposal>([]).when(open(&proposal)).then([proposal.clone().into()]);
+    given::<Proposal>([proposal.clone().into()])
+        .when(open(&proposal))
         .then_refused(ErrorCode::IdTaken);
     for wrong in [opened(1, &[2, 3]), opened(3, &[2, 3]), opened(0, &[])] {
         given::<Proposal>([]).when(open(&wrong)).then_refused(ErrorCode::PolicyInvalid);
@@ -177,58 +177,58 @@ fn a_proposal_expires_within_the_longest_lifetime() {
 
 #[test]
 fn the_approval_that_completes_the_quorum_reaches_it() {
-    let question = opened(2, &[2, 3, 4]);
-    let history = [question.clone().into(), approved(&question, 2)];
+    let proposal = opened(2, &[2, 3, 4]);
+    let history = [proposal.clone().into(), approved(&proposal, 2)];
     given::<Proposal>(history.clone())
-        .when(vote(&question, 3, Vote::Approve))
-        .then([approved(&question, 3), reached(&[2, 3])]);
+        .when(vote(&proposal, 3, Vote::Approve))
+        .then([approved(&proposal, 3), reached(&[2, 3])]);
     given::<Proposal>(history)
-        .when(vote(&question, 2, Vote::Approve))
+        .when(vote(&proposal, 2, Vote::Approve))
         .then_refused(ErrorCode::AlreadyVoted);
 }
 
 #[test]
 fn a_proposal_is_rejected_once_too_few_can_approve_it() {
-    let question = opened(2, &[2, 3, 4]);
-    let history = [question.clone().into(), rejection(&question, 2)];
-    given::<Proposal>([question.clone().into()])
-        .when(vote(&question, 2, Vote::Reject))
-        .then([rejection(&question, 2)]);
+    let proposal = opened(2, &[2, 3, 4]);
+    let history = [proposal.clone().into(), rejection(&proposal, 2)];
+    given::<Proposal>([proposal.clone().into()])
+        .when(vote(&proposal, 2, Vote::Reject))
+        .then([rejection(&proposal, 2)]);
     given::<Proposal>(history.clone())
-        .when(vote(&question, 3, Vote::Reject))
-        .then([rejection(&question, 3), Rejected {}.into()]);
+        .when(vote(&proposal, 3, Vote::Reject))
+        .then([rejection(&proposal, 3), Rejected {}.into()]);
     given::<Proposal>(history)
-        .when(vote(&question, 2, Vote::Approve))
+        .when(vote(&proposal, 2, Vote::Approve))
         .then_refused(ErrorCode::AlreadyVoted);
 }
 
 #[test]
-fn neither_the_initiator_nor_a_stranger_can_vote() {
-    let question = opened(2, &[1, 2, 3]);
-    given::<Proposal>([question.clone().into()])
-        .when(vote(&question, 1, Vote::Approve))
+fn neither_the_initiator_nor_a_non_member_can_vote() {
+    let proposal = opened(2, &[1, 2, 3]);
+    given::<Proposal>([proposal.clone().into()])
+        .when(vote(&proposal, 1, Vote::Approve))
         .then_refused(ErrorCode::MakerChecker);
-    given::<Proposal>([question.clone().into()])
-        .when(vote(&question, 5, Vote::Approve))
+    given::<Proposal>([proposal.clone().into()])
+        .when(vote(&proposal, 5, Vote::Approve))
         .then_refused(ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
-fn no_vote_counts_from_the_expiry_on() {
-    let question = opened(2, &[2, 3]);
-    let vote = signed(&question, 2, Vote::Approve);
-    let late = Command::Vote { vote, approvers: everybody(&question), now: at(100) };
-    given::<Proposal>([question.into()]).when(late).then_refused(ErrorCode::ProposalExpiry);
+fn a_vote_at_the_expiry_time_is_refused() {
+    let proposal = opened(2, &[2, 3]);
+    let vote = signed(&proposal, 2, Vote::Approve);
+    let late = Command::Vote { vote, approvers: all_eligible(&proposal), now: at(100) };
+    given::<Proposal>([proposal.into()]).when(late).then_refused(ErrorCode::ProposalExpiry);
 }
 
 #[test]
 fn a_closed_proposal_stays_closed() {
-    let question = opened(2, &[2, 3]);
+    let proposal = opened(2, &[2, 3]);
     let ends: [ProposalEvent; 3] = [Rejected {}.into(), Canceled {}.into(), Expired {}.into()];
     for end in ends {
-        let over = [question.clone().into(), end];
+        let over = [proposal.clone().into(), end];
         let commands = [
-            vote(&question, 2, Vote::Approve),
+            vote(&proposal, 2, Vote::Approve),
             Command::Cancel { user: INITIATOR },
             expire(200),
             Command::Fulfill,
@@ -243,21 +243,21 @@ fn a_closed_proposal_stays_closed() {
 
 #[test]
 fn only_the_initiator_can_cancel_and_only_before_the_quorum() {
-    let question = opened(2, &[2, 3]);
+    let proposal = opened(2, &[2, 3]);
     let cancel = |user| Command::Cancel { user };
-    given::<Proposal>([question.clone().into()])
+    given::<Proposal>([proposal.clone().into()])
         .when(cancel(user(2)))
         .then_refused(ErrorCode::NotTheInitiator);
-    given::<Proposal>([question.clone().into()]).when(cancel(INITIATOR)).then([Canceled {}.into()]);
-    given::<Proposal>([question.into(), reached(&[2, 3])])
+    given::<Proposal>([proposal.clone().into()]).when(cancel(INITIATOR)).then([Canceled {}.into()]);
+    given::<Proposal>([proposal.into(), reached(&[2, 3])])
         .when(cancel(INITIATOR))
         .then_refused(ErrorCode::ProposalNotOpen);
 }
 
 #[test]
 fn a_proposal_expires_at_its_time_whether_approved_or_not() {
-    let question = opened(2, &[2, 3]);
-    for history in [vec![question.clone().into()], vec![question.into(), reached(&[2, 3])]] {
+    let proposal = opened(2, &[2, 3]);
+    for history in [vec![proposal.clone().into()], vec![proposal.into(), reached(&[2, 3])]] {
         given::<Proposal>(history.clone()).when(expire(99)).then_refused(ErrorCode::ProposalExpiry);
         given::<Proposal>(history).when(expire(100)).then([Expired {}.into()]);
     }
@@ -265,8 +265,8 @@ fn a_proposal_expires_at_its_time_whether_approved_or_not() {
 
 #[test]
 fn approvals_are_used_up_or_voided_only_once() {
-    let question = opened(2, &[2, 3]);
-    let history = [question.clone().into(), reached(&[2, 3])];
+    let proposal = opened(2, &[2, 3]);
+    let history = [proposal.clone().into(), reached(&[2, 3])];
     given::<Proposal>(history.clone()).when(Command::Fulfill).then([Fulfilled {}.into()]);
     let reason = "failed".to_owned();
     let voided = given::<Proposal>(history)
@@ -276,7 +276,7 @@ fn approvals_are_used_up_or_voided_only_once() {
         voided.decide(Command::Fulfill).map_err(|r| r.code),
         Err(ErrorCode::ProposalNotOpen)
     );
-    given::<Proposal>([question.into()])
+    given::<Proposal>([proposal.into()])
         .when(Command::Fulfill)
         .then_refused(ErrorCode::ProposalNotOpen);
 }

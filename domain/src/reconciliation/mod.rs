@@ -216,7 +216,7 @@ impl Reconciliation {
     ///
     /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an
     /// attacker could open a harmless discrepancy with one wei, and hide a theft behind it.
-    pub fn is_news(&self, kind: &DiscrepancyKind) -> bool {
+    pub fn needs_recording(&self, kind: &DiscrepancyKind) -> bool {
         let about = kind.about();
         let gap = kind.gap();
         let is_covered = match (&about, gap) {
@@ -233,7 +233,7 @@ impl Reconciliation {
     }
 
     /// Returns whether a wallet has an open shortfall of an asset.
-    pub fn lacks(&self, wallet: WalletId, asset: Asset) -> bool {
+    pub fn has_shortfall(&self, wallet: WalletId, asset: Asset) -> bool {
         self.shortfall(wallet, asset).is_some()
     }
 
@@ -289,7 +289,7 @@ impl Reconciliation {
                 "no chain has more than the log, so there is nothing to credit".to_owned(),
             );
         };
-        if self.lacks(*wallet, *asset) {
+        if self.has_shortfall(*wallet, *asset) {
             let reason = "the wallet has had a shortfall since this surplus: resolve that first";
             return refuse(reason.to_owned());
         }
@@ -337,7 +337,7 @@ impl Aggregate for Reconciliation {
                     check_name(block.hash.as_str())?;
                 }
                 // Idempotent, because every periodic comparison reports the same discrepancy again.
-                if self.is_news(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
+                if self.needs_recording(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
             }
             Command::Resolve(resolved) => {
                 check_reason(&resolved.reason)?;

@@ -54,7 +54,7 @@ fn an_open_discrepancy_is_not_recorded_again() {
 }
 
 #[test]
-fn equal_records_are_no_discrepancy() {
+fn equal_balances_are_not_a_discrepancy() {
     given::<Reconciliation>([]).when(Command::Find(found(1, 10, 10))).then_nothing();
 }
 
@@ -78,7 +78,7 @@ fn a_discrepancy_is_resolved_once_with_a_note() {
 }
 
 #[test]
-fn no_more_is_credited_than_a_chain_has_beyond_the_log() {
+fn a_credit_cannot_exceed_the_surplus() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     for amount in [0, 6] {
         open().when(Command::Credit(credited(1, amount))).then_refused(ErrorCode::DiscrepancyState);

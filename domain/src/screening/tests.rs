@@ -63,7 +63,7 @@ fn after_officers_cleared_it_the_server_can_only_refuse() {
 /// A server's result is limited by both its own expiry and the rule's max age. The officers' result
 /// doesn't expire.
 #[test]
-fn a_result_counts_only_while_it_is_recent_enough() {
+fn a_result_is_valid_only_while_it_is_recent_enough() {
     let newest = NewestResult::from(&by_server(ScreeningVerdict::Clear, 5));
     assert!(newest.clears(50, at(55)));
     assert!(!newest.clears(50, at(56)));
@@ -77,7 +77,7 @@ fn a_result_counts_only_while_it_is_recent_enough() {
 }
 
 #[test]
-fn a_check_has_one_spelling() {
+fn a_check_has_one_canonical_string() {
     for text in ["service:trm", "travel-rule", "ownership", "lists"] {
         assert_eq!(text.parse::<ScreeningCheck>().unwrap().to_string(), text);
     }

@@ -111,7 +111,7 @@ fn fail() -> Command {
 ///
 /// The resulting states are: 1 awaiting approval, 2 approved, 3 signing, 4 signed, 5 broadcast, 6
 /// confirmed.
-fn life(steps: usize) -> Vec<TransferEvent> {
+fn lifecycle(steps: usize) -> Vec<TransferEvent> {
     let events = [
         requested(true),
         Approved {}.into(),
@@ -132,7 +132,7 @@ fn a_transfer_that_the_policy_forbids_is_recorded_as_refused() {
         .when(request(intent(), false))
         .then([requested(false), refused.into()]);
     assert_eq!(over, Transfer::Closed(ClosedTransfer::Refused));
-    given::<Transfer>(life(1)).when(request(intent(), true)).then_refused(ErrorCode::IdTaken);
+    given::<Transfer>(lifecycle(1)).when(request(intent(), true)).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_transfer_of_zero_is_refused() {
 }
 
 #[test]
-fn every_step_waits_for_the_one_before() {
+fn each_step_requires_the_previous_one() {
     // Each command, with the number of lifecycle events that must precede it.
     let steps: [(usize, fn() -> Command); 5] = [
         (1, || Command::Approve),
@@ -153,29 +153,29 @@ fn every_step_waits_for_the_one_before() {
     ];
     for (needs, command) in steps {
         for before in 0..needs {
-            given::<Transfer>(life(before)).when(command()).then_refused(ErrorCode::TransferState);
+            given::<Transfer>(lifecycle(before)).when(command()).then_refused(ErrorCode::TransferState);
         }
-        assert!(given::<Transfer>(life(needs)).is().decide(command()).is_ok());
-        given::<Transfer>(life(6)).when(command()).then_refused(ErrorCode::TransferState);
+        assert!(given::<Transfer>(lifecycle(needs)).is().decide(command()).is_ok());
+        given::<Transfer>(lifecycle(6)).when(command()).then_refused(ErrorCode::TransferState);
     }
 }
 
 #[test]
 fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
     let authorize = |n, fee| Command::Authorize(attempt(n, fee));
-    given::<Transfer>(life(2)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(2)).when(authorize(1, 11)).then_refused(ErrorCode::MaxFee);
-    given::<Transfer>(life(3)).when(authorize(1, 5)).then_nothing();
-    given::<Transfer>(life(3)).when(authorize(1, 6)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(3)).when(authorize(2, 11)).then_refused(ErrorCode::MaxFee);
-    given::<Transfer>(life(3)).when(authorize(2, 10)).then([attempt(2, 10).into()]);
+    given::<Transfer>(lifecycle(2)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(lifecycle(2)).when(authorize(1, 11)).then_refused(ErrorCode::MaxFee);
+    given::<Transfer>(lifecycle(3)).when(authorize(1, 5)).then_nothing();
+    given::<Transfer>(lifecycle(3)).when(authorize(1, 6)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(lifecycle(3)).when(authorize(2, 11)).then_refused(ErrorCode::MaxFee);
+    given::<Transfer>(lifecycle(3)).when(authorize(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
         // Once an attempt is signed, its replacement must pay a higher fee.
-        given::<Transfer>(life(steps)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
-        given::<Transfer>(life(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
+        given::<Transfer>(lifecycle(steps)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(lifecycle(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
     }
-    given::<Transfer>(life(6)).when(authorize(2, 6)).then_refused(ErrorCode::TransferState);
-    given::<Transfer>(life(6)).cannot_be_followed_by(attempt(2, 10));
+    given::<Transfer>(lifecycle(6)).when(authorize(2, 6)).then_refused(ErrorCode::TransferState);
+    given::<Transfer>(lifecycle(6)).cannot_be_followed_by(attempt(2, 10));
 }
 
 #[test]
@@ -187,8 +187,8 @@ fn each_signer_refuses_the_current_attempt_once() {
         reason: "reason".to_owned(),
     };
     let record = |attempt| Command::RecordRefusal(refusal(attempt));
-    given::<Transfer>(life(3)).when(record(2)).then_refused(ErrorCode::AttemptState);
-    let once = given::<Transfer>(life(3)).when(record(1)).then([refusal(1).into()]);
+    given::<Transfer>(lifecycle(3)).when(record(2)).then_refused(ErrorCode::AttemptState);
+    let once = given::<Transfer>(lifecycle(3)).when(record(1)).then([refusal(1).into()]);
     assert_eq!(once.decide(record(1)), Ok(vec![]));
 }
 
@@ -196,65 +196,65 @@ fn each_signer_refuses_the_current_attempt_once() {
 fn a_confirmed_payment_has_the_approved_amount_and_fee() {
     for steps in [4, 5] {
         let confirm = |attempt, paid, fee| Command::Confirm(confirmed(attempt, paid, fee));
-        given::<Transfer>(life(steps))
+        given::<Transfer>(lifecycle(steps))
             .when(confirm(1, 99, 5))
             .then_refused(ErrorCode::AmountInvalid);
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::MaxFee);
-        given::<Transfer>(life(steps))
+        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::MaxFee);
+        given::<Transfer>(lifecycle(steps))
             .when(confirm(2, 100, 5))
             .then_refused(ErrorCode::AttemptState);
         // Within the transfer's max fee, but above the fee authorized for this attempt.
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::MaxFee);
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
+        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::MaxFee);
+        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
     }
 }
 
 /// `Fail` applies to an approved transfer that is still unsigned. Once a signed transaction exists,
 /// only `FailOnChain` does.
 #[test]
-fn a_transfer_fails_before_its_signature_or_on_its_chain() {
+fn a_transfer_fails_either_before_it_is_signed_or_on_chain() {
     let on_chain = |attempt, fee| Command::FailOnChain {
         attempt,
         fee: Amount::new(fee),
         reason: "gone".to_owned(),
     };
     for steps in [2, 3] {
-        given::<Transfer>(life(steps)).when(fail()).then([failed()]);
-        given::<Transfer>(life(steps)).when(on_chain(1, 1)).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(lifecycle(steps)).when(fail()).then([failed()]);
+        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 1)).then_refused(ErrorCode::TransferState);
     }
     for steps in [4, 5] {
-        given::<Transfer>(life(steps)).when(fail()).then_refused(ErrorCode::TransferState);
-        given::<Transfer>(life(steps)).when(on_chain(2, 1)).then_refused(ErrorCode::AttemptState);
-        given::<Transfer>(life(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::MaxFee);
-        given::<Transfer>(life(steps)).when(on_chain(1, 10)).then([failed()]);
+        given::<Transfer>(lifecycle(steps)).when(fail()).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(lifecycle(steps)).when(on_chain(2, 1)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::MaxFee);
+        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 10)).then([failed()]);
     }
-    given::<Transfer>(life(1)).when(fail()).then_refused(ErrorCode::TransferState);
+    given::<Transfer>(lifecycle(1)).when(fail()).then_refused(ErrorCode::TransferState);
 }
 
 #[test]
 fn a_transfer_cannot_be_canceled_once_signing_starts() {
     let cancel = |user| Command::Cancel { user };
     for steps in [1, 2] {
-        given::<Transfer>(life(steps)).when(cancel(INITIATOR)).then([Canceled {}.into()]);
-        given::<Transfer>(life(steps)).when(Command::Expire).then([Expired {}.into()]);
+        given::<Transfer>(lifecycle(steps)).when(cancel(INITIATOR)).then([Canceled {}.into()]);
+        given::<Transfer>(lifecycle(steps)).when(Command::Expire).then([Expired {}.into()]);
         let other = UserId(Uuid::from_u128(99));
-        given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
+        given::<Transfer>(lifecycle(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
     }
-    given::<Transfer>(life(1)).when(Command::Reject).then([Rejected {}.into()]);
-    given::<Transfer>(life(2)).when(Command::Reject).then_refused(ErrorCode::TransferState);
+    given::<Transfer>(lifecycle(1)).when(Command::Reject).then([Rejected {}.into()]);
+    given::<Transfer>(lifecycle(2)).when(Command::Reject).then_refused(ErrorCode::TransferState);
     for steps in 3..=6 {
-        given::<Transfer>(life(steps))
+        given::<Transfer>(lifecycle(steps))
             .when(cancel(INITIATOR))
             .then_refused(ErrorCode::TransferState);
-        given::<Transfer>(life(steps)).when(Command::Expire).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(lifecycle(steps)).when(Command::Expire).then_refused(ErrorCode::TransferState);
     }
 }
 
 #[test]
-fn a_confirmed_payment_can_be_undone_until_it_is_finalized() {
-    let undone = Reverted { block: block() };
-    given::<Transfer>(life(5)).when(Command::Revert).then_refused(ErrorCode::TransferState);
-    let again = given::<Transfer>(life(6)).when(Command::Revert).then([undone.into()]);
+fn a_confirmed_payment_can_be_reverted_until_it_is_finalized() {
+    let reverted = Reverted { block: block() };
+    given::<Transfer>(lifecycle(5)).when(Command::Revert).then_refused(ErrorCode::TransferState);
+    let again = given::<Transfer>(lifecycle(6)).when(Command::Revert).then([reverted.into()]);
     assert_eq!(again.name(), "broadcast");
     assert_eq!(
         again.decide(Command::Confirm(confirmed(1, 100, 5))),
@@ -268,6 +268,6 @@ fn a_confirmed_payment_can_be_undone_until_it_is_finalized() {
             Err(ErrorCode::TransferState)
         );
     }
-    let finalized = given::<Transfer>(life(6)).when(Command::Finalize).then([Finalized {}.into()]);
+    let finalized = given::<Transfer>(lifecycle(6)).when(Command::Finalize).then([Finalized {}.into()]);
     assert_eq!(finalized, Transfer::Closed(ClosedTransfer::Confirmed));
 }

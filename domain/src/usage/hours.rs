@@ -106,7 +106,7 @@ impl Hours {
     }
 
     /// Drops the hours before `first`. Returns whether any remain.
-    pub(super) fn forget(&mut self, first: u64) -> bool {
+    pub(super) fn prune_before(&mut self, first: u64) -> bool {
         self.0.retain(|(hour, _)| *hour >= first);
         !self.0.is_empty()
     }

@@ -54,10 +54,10 @@ impl LateRequests {
         &mut self,
         usage: &Usage,
         requested: CountedRequest,
-        sight: SeenAt,
+        seen_at: SeenAt,
         now: Timestamp,
     ) {
-        let SeenAt { position, dated, from } = sight;
+        let SeenAt { position, dated, from } = seen_at;
         while let Some(first) = self.all.first_entry() {
             if first.get().from.plus_seconds(KEEP_S) >= now {
                 break;

@@ -178,13 +178,13 @@ impl Usage {
     /// If there are too many, some clients and destinations without an open transfer are omitted.
     /// See [`Self::lists_all_groups`].
     pub fn groups(&self) -> BTreeSet<CountedFor> {
-        let is_many = |group: &&CountedFor| {
+        let is_high_cardinality = |group: &&CountedFor| {
             matches!(group, CountedFor::Client(_) | CountedFor::Destination(..))
         };
         // Clients and destinations sort between wallets and initiators, so the remaining groups are
         // at the two ends of the map.
-        let first = self.sums.keys().take_while(|group| !is_many(group));
-        let last = self.sums.keys().rev().take_while(|group| !is_many(group));
+        let first = self.sums.keys().take_while(|group| !is_high_cardinality(group));
+        let last = self.sums.keys().rev().take_while(|group| !is_high_cardinality(group));
         let open = self.open.values().flat_map(|request| &request.groups);
         let recent = self.sums.keys().take(MAX_LISTED_GROUPS);
         first.chain(last).chain(recent).chain(open.map(|counted| &counted.group)).cloned().collect()
@@ -237,7 +237,7 @@ impl Usage {
             // Prune 1/24 of the groups per hour: each is visited about once a day, and no single
             // request has to wait for all of them.
             for _ in 0..=self.sums.len() / 24 {
-                self.tidy_next_group();
+                self.prune_next_group();
             }
         }
         self.hour
@@ -263,7 +263,7 @@ impl Usage {
 
     /// Prunes the next group's hours that no window can reach, and removes the group if it becomes
     /// empty.
-    fn tidy_next_group(&mut self) {
+    fn prune_next_group(&mut self) {
         // An open request may be re-evaluated, so keep the hours that its window covers, but never
         // longer than `KEEP_S`.
         let oldest = self.open_since.first().map_or(self.hour, |(hour, _)| *hour);
@@ -274,7 +274,7 @@ impl Usage {
             return;
         };
         let group = group.clone();
-        sums.retain_mut(|(_, hours)| hours.forget(first));
+        sums.retain_mut(|(_, hours)| hours.prune_before(first));
         if sums.is_empty() {
             self.sums.remove(&group);
         }

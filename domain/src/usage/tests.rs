@@ -64,14 +64,14 @@ fn each_group_counts_only_its_own_transfers() {
     usage.count(CountedRequest { initiator: UserId(id(4)), ..requested(4, at(103), 17) });
     let elsewhere = "rltc1qother".parse().expect("an address");
     usage.count(CountedRequest { destination: elsewhere, ..requested(5, at(104), 19) });
-    let place =
+    let destination_group =
         CountedFor::Destination(Network::LITECOIN_REGTEST, "rltc1qexchange".parse().expect("one"));
     for (group, sum) in [
         (CountedFor::All, 67),
         (CountedFor::Wallet(WalletId(id(1))), 56),
         (CountedFor::Client(ClientId(id(2))), 54),
         (CountedFor::Initiator(UserId(id(3))), 50),
-        (place, 48),
+        (destination_group, 48),
         (CountedFor::Wallet(WalletId(id(9))), 0),
     ] {
         assert_eq!(amount(&usage, &group, (at(104), HOUR), 9), sum, "{group:?}");
@@ -80,7 +80,7 @@ fn each_group_counts_only_its_own_transfers() {
 
 /// A settled transfer keeps counting, even if it is freed afterwards.
 #[test]
-fn transfers_that_came_to_nothing_stop_counting() {
+fn freed_transfers_stop_counting() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
     usage.count(requested(2, at(101), 11));
@@ -117,12 +117,12 @@ fn transfers_without_a_price_are_added_up_separately() {
 }
 
 /// The number of hourly buckets retained across all groups.
-fn remembered(usage: &Usage) -> usize {
+fn retained_buckets(usage: &Usage) -> usize {
     usage.sums.values().flatten().map(|(_, hours)| hours.0.len()).sum()
 }
 
 #[test]
-fn what_is_remembered_does_not_depend_on_the_number_of_payments() {
+fn state_size_is_independent_of_the_number_of_payments() {
     let sizes = [10, 1_000].map(|payments| {
         let mut usage = Usage::default();
         for n in 0..payments {
@@ -135,7 +135,7 @@ fn what_is_remembered_does_not_depend_on_the_number_of_payments() {
 }
 
 #[test]
-fn old_hours_are_forgotten_and_the_last_31_days_never() {
+fn old_buckets_are_pruned_but_the_last_31_days_are_kept() {
     let mut usage = Usage::default();
     let daily = 400;
     for day in 0..daily {
@@ -147,12 +147,12 @@ fn old_hours_are_forgotten_and_the_last_31_days_never() {
     assert_eq!(amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999), 32, "including the first hour");
     // Each of the 400 clients made one request, so most of their groups must have been pruned.
     assert!(usage.sums.len() < 100, "{} groups", usage.sums.len());
-    assert!(remembered(&usage) < 500, "{} hours", remembered(&usage));
+    assert!(retained_buckets(&usage) < 500, "{} hours", retained_buckets(&usage));
 }
 
 /// An open request is evaluated again if the policy is tightened, so its window must not be pruned.
 #[test]
-fn what_was_before_an_open_request_is_remembered() {
+fn the_window_of_an_open_request_is_retained() {
     let mut usage = Usage::default();
     for day in 0..=60 {
         usage.count(requested(u128::from(day), at(day * DAY), 1));
@@ -169,7 +169,7 @@ enum Step {
     Count { after_s: u64, wallet: u128, asset: Asset, amount: u128, value: Option<u128> },
     Free(usize),
     Settle(usize),
-    Ask { back_s: u64, window_s: u64, group: usize, transfer: usize },
+    Query { back_s: u64, window_s: u64, group: usize, transfer: usize },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -184,7 +184,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0..200_usize).prop_map(Step::Free),
         1 => (0..200_usize).prop_map(Step::Settle),
         3 => (0..DAY, HOUR..31 * DAY, 0..4_usize, 0..200_usize).prop_map(
-            |(back_s, window_s, group, transfer)| Step::Ask { back_s, window_s, group, transfer }
+            |(back_s, window_s, group, transfer)| Step::Query { back_s, window_s, group, transfer }
         ),
     ]
 }
@@ -261,16 +261,16 @@ proptest! {
                         naive.over.insert(n);
                     }
                 }
-                Step::Ask { back_s, window_s, group, transfer } => {
+                Step::Query { back_s, window_s, group, transfer } => {
                     let wallet = |n| CountedFor::Wallet(WalletId(id(n)));
                     let group = [CountedFor::All, wallet(0), wallet(1), wallet(2)][group].clone();
-                    let asked_at = Timestamp::from_micros(
+                    let queried_at = Timestamp::from_micros(
                         now.micros().saturating_sub(back_s * 1_000_000));
-                    let told: BTreeMap<_, _> = usage
-                        .within(&group, asked_at, window_s, TransferId(id(transfer as u128)))
+                    let actual: BTreeMap<_, _> = usage
+                        .within(&group, queried_at, window_s, TransferId(id(transfer as u128)))
                         .filter(|(_, tally)| *tally != Tally::default())
                         .collect();
-                    prop_assert_eq!(told, naive.within(&group, asked_at, window_s, transfer));
+                    prop_assert_eq!(actual, naive.within(&group, queried_at, window_s, transfer));
                 }
             }
         }

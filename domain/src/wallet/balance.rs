@@ -28,12 +28,12 @@ pub struct Balance {
     pub reserved: BTreeMap<TransferId, Reservation>,
     /// Wallet-wide totals of every asset with a nonzero balance, maintained incrementally to avoid
     /// scanning up to a million addresses.
-    everywhere: BTreeMap<Asset, Everywhere>,
+    everywhere: BTreeMap<Asset, AssetSummary>,
 }
 
 /// One asset's balance across all of a wallet's addresses.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Everywhere {
+struct AssetSummary {
     total: Amount,
     /// The unreserved amount and index of each address that has any, largest amount first.
     free: BTreeSet<(Reverse<Amount>, u32)>,
@@ -337,7 +337,7 @@ impl Balance {
 
     /// Returns whether another transfer from the same address holds a later nonce, and so can't
     /// confirm until this transfer's nonce is used.
-    pub(super) fn is_waited_for(&self, transfer: TransferId) -> bool {
+    pub(super) fn blocks_later_nonces(&self, transfer: TransferId) -> bool {
         let reservation = self.reserved.get(&transfer);
         reservation.is_some_and(|reservation| {
             let waits = |other: &Reservation| {

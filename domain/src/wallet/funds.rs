@@ -245,7 +245,7 @@ impl Funds {
     pub fn leaves_gap(&self, transfer: TransferId) -> bool {
         match self {
             Self::Utxos(_) => false,
-            Self::Balance(balance) => balance.is_waited_for(transfer),
+            Self::Balance(balance) => balance.blocks_later_nonces(transfer),
         }
     }
 

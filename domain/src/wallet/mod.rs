@@ -79,9 +79,9 @@ pub enum Command {
     /// Reverses a receipt after a reorg.
     Reverse(FundsReversed),
     /// Reserves part of the balance, and an account nonce if the network has them. Idempotent.
-    ReserveNonce(BalanceReserved),
+    ReserveBalance(BalanceReserved),
     /// Increases a balance reservation after the transfer's max fee was raised.
-    RaiseNonce(ReservationRaised),
+    RaiseReservation(ReservationRaised),
     /// Releases the reservation of a transfer that ended without a payment.
     Release {
         /// The transfer that holds the reservation.
@@ -283,8 +283,8 @@ impl Aggregate for Wallet {
             Command::ReserveUtxos(reserved) => self.active()?.funds.utxos()?.reserve(reserved),
             Command::Receive(received) => self.active()?.funds.balance()?.receive(received),
             Command::Reverse(reversed) => self.active()?.funds.balance()?.reverse(reversed),
-            Command::ReserveNonce(reserved) => self.active()?.reserve(reserved),
-            Command::RaiseNonce(raised) => self.active()?.funds.balance()?.raise(raised),
+            Command::ReserveBalance(reserved) => self.active()?.reserve(reserved),
+            Command::RaiseReservation(raised) => self.active()?.funds.balance()?.raise(raised),
             Command::Rotate(approved) => self.active()?.rotate(approved),
             Command::PostTransfer(transfer_posted) => {
                 self.active()?;

@@ -62,7 +62,7 @@ fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
 }
 
 /// Like `nonce`, but at a client's deposit address.
-fn elsewhere(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
+fn deposit_nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     BalanceReserved { from: AddressPath::deposit(1), ..nonce(n, account_nonce, units) }
 }
 
@@ -112,12 +112,12 @@ fn each_branch_counts_its_own_addresses() {
             .when(Command::Derive(wrong))
             .then_refused(ErrorCode::AddressState);
     }
-    let nobodys = AddressDerived { account: None, ..derived(Branch::Deposit, 1) };
-    given::<Wallet>(history).when(Command::Derive(nobodys)).then_refused(ErrorCode::AddressState);
+    let without_account = AddressDerived { account: None, ..derived(Branch::Deposit, 1) };
+    given::<Wallet>(history).when(Command::Derive(without_account)).then_refused(ErrorCode::AddressState);
 }
 
 #[test]
-fn only_networks_with_outputs_have_change_addresses() {
+fn only_utxo_networks_have_change_addresses() {
     let history = balance([derived(Branch::Deposit, 0).into()]);
     let next = derived(Branch::Deposit, 1);
     given::<Wallet>(history.clone()).when(Command::Derive(next.clone())).then([next.into()]);
@@ -130,16 +130,16 @@ fn only_networks_with_outputs_have_change_addresses() {
 fn each_address_has_its_own_balance_and_its_own_account_nonces() {
     let clients = FundsReceived { path: AddressPath::deposit(1), ..received_asset(ETH, 50) };
     let history = balance([received(100), clients.into(), nonce(1, 0, 40).into()]);
-    let ask = Command::ReserveNonce;
+    let reservation = Command::ReserveBalance;
     given::<Wallet>(history.clone())
-        .when(ask(elsewhere(2, 0, 51)))
+        .when(reservation(deposit_nonce(2, 0, 51)))
         .then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history.clone())
-        .when(ask(elsewhere(2, 1, 50)))
+        .when(reservation(deposit_nonce(2, 1, 50)))
         .then_refused(ErrorCode::WalletReserved);
     let wallet =
-        given::<Wallet>(history).when(ask(elsewhere(2, 0, 50))).then([elsewhere(2, 0, 50).into()]);
-    assert_eq!(left(&wallet), (60, 40, 1), "the omnibus address is unaffected");
+        given::<Wallet>(history).when(reservation(deposit_nonce(2, 0, 50))).then([deposit_nonce(2, 0, 50).into()]);
+    assert_eq!(omnibus_funds(&wallet), (60, 40, 1), "the omnibus address is unaffected");
     let funds = &wallet.active().expect("open").funds;
     assert_eq!(funds.total(ETH), Amount::new(150));
     assert!(!funds.leaves_gap(transfer(1)), "nonces of other addresses don't form a gap");
@@ -151,7 +151,7 @@ fn a_wallet_has_utxos_or_a_balance_depending_on_its_network() {
         .when(Command::AddUtxo(utxo(1)))
         .then_refused(ErrorCode::WalletState);
     given::<Wallet>(utxos([]))
-        .when(Command::ReserveNonce(nonce(1, 0, 1)))
+        .when(Command::ReserveBalance(nonce(1, 0, 1)))
         .then_refused(ErrorCode::WalletState);
     given::<Wallet>(utxos([])).cannot_be_followed_by(received(1));
     given::<Wallet>(balance([])).cannot_be_followed_by(added(1));
@@ -171,12 +171,12 @@ fn a_utxo_is_added_once() {
 #[test]
 fn a_utxo_is_reserved_once() {
     let history = utxos([added(1), added(2), reserve(1, &[1]).into()]);
-    let ask = |n, outpoints| Command::ReserveUtxos(reserve(n, outpoints));
-    given::<Wallet>(history.clone()).when(ask(1, &[1])).then_nothing();
-    given::<Wallet>(history.clone()).when(ask(2, &[2])).then([reserve(2, &[2]).into()]);
+    let reservation = |n, outpoints| Command::ReserveUtxos(reserve(n, outpoints));
+    given::<Wallet>(history.clone()).when(reservation(1, &[1])).then_nothing();
+    given::<Wallet>(history.clone()).when(reservation(2, &[2])).then([reserve(2, &[2]).into()]);
     for (n, wrong) in [(1, &[2][..]), (2, &[1]), (2, &[]), (2, &[2, 2]), (2, &[2, 1]), (2, &[9])] {
         given::<Wallet>(history.clone())
-            .when(ask(n, wrong))
+            .when(reservation(n, wrong))
             .then_refused(ErrorCode::WalletReserved);
     }
     given::<Wallet>(history).cannot_be_followed_by(reserve(2, &[1]));
@@ -214,30 +214,30 @@ fn a_release_does_not_free_a_utxo_that_a_reorg_removed() {
 #[test]
 fn account_nonces_are_taken_in_order_and_once() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
-    let ask = |n, nonce_, units| Command::ReserveNonce(nonce(n, nonce_, units));
-    given::<Wallet>(history.clone()).when(ask(1, 0, 40)).then_nothing();
-    given::<Wallet>(history.clone()).when(ask(2, 1, 60)).then([nonce(2, 1, 60).into()]);
+    let reservation = |n, nonce_, units| Command::ReserveBalance(nonce(n, nonce_, units));
+    given::<Wallet>(history.clone()).when(reservation(1, 0, 40)).then_nothing();
+    given::<Wallet>(history.clone()).when(reservation(2, 1, 60)).then([nonce(2, 1, 60).into()]);
     for (n, wrong, units) in [(1, 0, 41), (1, 1, 40), (2, 0, 1), (2, 2, 1)] {
         given::<Wallet>(history.clone())
-            .when(ask(n, wrong, units))
+            .when(reservation(n, wrong, units))
             .then_refused(ErrorCode::WalletReserved);
     }
-    given::<Wallet>(history.clone()).when(ask(2, 1, 61)).then_refused(ErrorCode::WalletFunds);
+    given::<Wallet>(history.clone()).when(reservation(2, 1, 61)).then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history).cannot_be_followed_by(nonce(2, 0, 1));
 }
 
 #[test]
-fn a_released_nonce_is_taken_first() {
+fn a_released_nonce_is_reused_first() {
     let released = BalanceReleased { transfer: transfer(1) };
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
-    let ask = |nonce_| Command::ReserveNonce(nonce(3, nonce_, 60));
-    given::<Wallet>(history.clone()).when(ask(2)).then_refused(ErrorCode::WalletReserved);
-    given::<Wallet>(history).when(ask(0)).then([nonce(3, 0, 60).into()]);
+    let reservation = |nonce_| Command::ReserveBalance(nonce(3, nonce_, 60));
+    given::<Wallet>(history.clone()).when(reservation(2)).then_refused(ErrorCode::WalletReserved);
+    given::<Wallet>(history).when(reservation(0)).then([nonce(3, 0, 60).into()]);
 }
 
 /// The omnibus address's free wei, reserved wei and next nonce.
-fn left(wallet: &Wallet) -> (u128, u128, u64) {
+fn omnibus_funds(wallet: &Wallet) -> (u128, u128, u64) {
     let balance = wallet.active().and_then(|active_wallet| active_wallet.funds.balance().cloned());
     let balance = balance.expect("a balance");
     let ether = balance.balance_in(ETH);
@@ -246,42 +246,42 @@ fn left(wallet: &Wallet) -> (u128, u128, u64) {
 
 /// The amount spent on chain can be below or above the reservation.
 #[test]
-fn the_balance_shrinks_by_what_the_chain_took() {
+fn the_balance_decreases_by_the_amount_spent_on_chain() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     for spent in [30, 41] {
         let used = BalanceSpent { transfer: transfer(1), spent: wei(spent) };
         let spend = Command::Spend { transfer: transfer(1), spent: wei(spent) };
         let wallet = given::<Wallet>(history.clone()).when(spend).then([used.into()]);
-        assert_eq!(left(&wallet), (100 - spent, 0, 1));
+        assert_eq!(omnibus_funds(&wallet), (100 - spent, 0, 1));
     }
 }
 
 /// A transaction signed outside Strongroom can use up the wallet's nonces.
 #[test]
-fn nonces_that_others_have_used_are_skipped() {
+fn nonces_used_by_foreign_transactions_are_skipped() {
     let released = BalanceReleased { transfer: transfer(1) };
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
-    let of_own = |next| AccountNoncesSkipped { from: AddressPath::OMNIBUS, next };
-    let skip = |next| Command::SkipNonces(of_own(next));
-    let skipped = |next| WalletEvent::from(of_own(next));
+    let omnibus_skip = |next| AccountNoncesSkipped { from: AddressPath::OMNIBUS, next };
+    let skip = |next| Command::SkipNonces(omnibus_skip(next));
+    let skipped = |next| WalletEvent::from(omnibus_skip(next));
     given::<Wallet>(history.clone()).when(skip(0)).then_nothing();
     let wallet = given::<Wallet>(history.clone()).when(skip(1)).then([skipped(1)]);
-    assert_eq!(left(&wallet), (60, 40, 2), "the released nonce is skipped too");
+    assert_eq!(omnibus_funds(&wallet), (60, 40, 2), "the released nonce is skipped too");
     let wallet = given::<Wallet>(history.clone()).when(skip(7)).then([skipped(7)]);
-    assert_eq!(left(&wallet), (60, 40, 7));
+    assert_eq!(omnibus_funds(&wallet), (60, 40, 7));
     assert_eq!(wallet.decide(skip(7)), Ok(vec![]));
     // The number is user input, so the maximum must not cause an overflow.
     let end = u64::MAX;
     let wallet = given::<Wallet>(history).when(skip(end)).then([skipped(end)]);
-    let last = wallet.decide(Command::ReserveNonce(nonce(3, end, 1)));
+    let last = wallet.decide(Command::ReserveBalance(nonce(3, end, 1)));
     assert_eq!(last.map_err(|refusal| refusal.code), Err(ErrorCode::WalletReserved));
 }
 
 /// When a foreign transaction spends some of a transfer's UTXOs, those are removed and the rest are
 /// released. On an account-based wallet, the nonce is consumed and the balance released.
 #[test]
-fn reserved_utxos_that_others_have_spent_are_gone() {
+fn reserved_utxos_spent_by_a_foreign_transaction_are_removed() {
     let history = utxos([added(1), added(2), reserve(1, &[1, 2]).into()]);
     let lose = |n: &[u8]| Command::Lose {
         transfer: transfer(1),
@@ -298,7 +298,7 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     let used = BalanceSpent { transfer: transfer(1), spent: AssetAmounts::new() };
     let wallet = given::<Wallet>(history).when(lose(&[])).then([used.into()]);
-    assert_eq!(left(&wallet), (100, 0, 1), "the nonce is not released");
+    assert_eq!(omnibus_funds(&wallet), (100, 0, 1), "the nonce is not released");
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
     let restored = restore(SpentFunds::Nonce(mine));
     let wallet =
         given::<Wallet>(history).when(Command::Restore(restored.clone())).then([restored.into()]);
-    assert_eq!(left(&wallet), (70, 30, 1));
+    assert_eq!(omnibus_funds(&wallet), (70, 30, 1));
 }
 
 /// Sweeps a token from a deposit address while the omnibus address pays the fee (`own_pays_fee`).
@@ -340,10 +340,10 @@ fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let numbered = BalanceReserved { account_nonce: Some(0), ..reserved.clone() };
     let alone = BalanceReserved { own_pays_fee: false, ..reserved.clone() };
     for (wrong, code) in [(numbered, ErrorCode::WalletReserved), (alone, ErrorCode::WalletFunds)] {
-        given::<Wallet>(history.clone()).when(Command::ReserveNonce(wrong)).then_refused(code);
+        given::<Wallet>(history.clone()).when(Command::ReserveBalance(wrong)).then_refused(code);
     }
     let wallet = given::<Wallet>(history)
-        .when(Command::ReserveNonce(reserved.clone()))
+        .when(Command::ReserveBalance(reserved.clone()))
         .then([reserved.into()]);
     let free = |wallet: &Wallet| {
         let balance = wallet.active().expect("open").funds.balance().expect("a balance").clone();
@@ -369,19 +369,19 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let history = balance([received(100), received_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {
         given::<Wallet>(history.clone())
-            .when(Command::ReserveNonce(reserve(too_much)))
+            .when(Command::ReserveBalance(reserve(too_much)))
             .then_refused(ErrorCode::WalletFunds);
     }
     let reserved = reserve(both(50, 40));
-    let ask = Command::ReserveNonce(reserved.clone());
-    let wallet = given::<Wallet>(history.clone()).when(ask).then([reserved.clone().into()]);
-    assert_eq!(left(&wallet), (60, 40, 1));
+    let reservation = Command::ReserveBalance(reserved.clone());
+    let wallet = given::<Wallet>(history.clone()).when(reservation).then([reserved.clone().into()]);
+    assert_eq!(omnibus_funds(&wallet), (60, 40, 1));
     let spent = both(50, 30);
     let history = history.into_iter().chain([reserved.into()]).collect::<Vec<_>>();
     let used = BalanceSpent { transfer: transfer(1), spent: spent.clone() };
     let command = Command::Spend { transfer: transfer(1), spent };
     let wallet = given::<Wallet>(history).when(command).then([used.into()]);
-    assert_eq!(left(&wallet), (70, 0, 1));
+    assert_eq!(omnibus_funds(&wallet), (70, 0, 1));
     let tokens = wallet.active().expect("open").funds.free(usdc);
     assert_eq!(tokens, Amount::ZERO);
 }
@@ -411,7 +411,7 @@ fn an_overflow_is_refused() {
 }
 
 #[test]
-fn an_outpoint_has_one_spelling() {
+fn an_outpoint_parses_only_in_canonical_form() {
     let right = format!("{:064x}:7", 5);
     assert_eq!(right.parse::<OutPoint>().map(|outpoint| outpoint.to_string()), Ok(right.clone()));
     for wrong in [

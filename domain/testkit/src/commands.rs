@@ -75,8 +75,8 @@ pub fn txid(n: u8) -> Txid {
 
 /// Deposit `n`, as a node reports it.
 pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
-    let bitcoin = wallet == LTC_WALLET;
-    let (network, place, address, account) = if bitcoin {
+    let is_utxo = wallet == LTC_WALLET;
+    let (network, place, address, account) = if is_utxo {
         (Network::LITECOIN_REGTEST, format!("{}:0", txid(n)), ltc_address(), LTC_ACCOUNT)
     } else {
         (Network::ETHEREUM_DEV, txid(n).to_string(), eth_address(), ETH_ACCOUNT)

@@ -98,45 +98,45 @@ pub fn no_signature() -> Bytes {
 /// A log with every event that security officers, the price source and reconciliation can cause.
 pub fn stopped_and_released() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
-    let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
+    let run = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     let reason = || "a report of theft".to_owned();
-    let ask = |ledger: &TestLedger, n: u128, subject| {
+    let propose = |ledger: &TestLedger, n: u128, subject| {
         let proposal = ProposalId(Uuid::from_u128(n));
         let expires_at = ledger.in_an_hour();
         (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
     };
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Wallet(LTC_WALLET);
-    put(&mut ledger, Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: reason() }));
+    run(&mut ledger, Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: reason() }));
     let halted = Halted { user: OLA, reason: reason() };
-    put(&mut ledger, Command::HaltKey { key: FROST_KEY, halted });
+    run(&mut ledger, Command::HaltKey { key: FROST_KEY, halted });
     for (n, subject) in [
         (0xa1, Unfreeze { freezes: [freeze].into() }.into()),
         (0xa2, ReleaseKey { key: FROST_KEY }.into()),
     ] {
-        let (proposal, ask) = ask(&ledger, n, subject);
-        put(&mut ledger, ask);
+        let (proposal, propose) = propose(&ledger, n, subject);
+        run(&mut ledger, propose);
         ledger.approve(proposal, &[ANN, BEN]);
     }
     ledger.approve_transfer(1, LTC_WALLET, WAITS_ABOVE + 1);
     let stopped = Stopped { user: OLA, reason: reason() };
-    put(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
+    run(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
     let quoted = quoted(ledger.now, 9_100);
-    put(&mut ledger, Command::QuotePrice(quoted));
+    run(&mut ledger, Command::QuotePrice(quoted));
     let report = balance_discrepancy(1, 15);
     let discrepancy = report.discrepancy;
-    put(&mut ledger, Command::FindDiscrepancy(report));
+    run(&mut ledger, Command::FindDiscrepancy(report));
     let resolved =
         DiscrepancyResolved { discrepancy, user: OLA, reason: "a stray payment".to_owned() };
-    put(&mut ledger, Command::ResolveDiscrepancy(resolved));
+    run(&mut ledger, Command::ResolveDiscrepancy(resolved));
     let surplus = surplus(&ledger, 2, 5_000);
     let discrepancy = surplus.discrepancy;
     let amount = Amount::new(5_000);
-    put(&mut ledger, Command::FindDiscrepancy(surplus));
-    let (proposal, ask) = ask(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
-    put(&mut ledger, ask);
+    run(&mut ledger, Command::FindDiscrepancy(surplus));
+    let (proposal, propose) = propose(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
+    run(&mut ledger, propose);
     ledger.approve(proposal, &[ANN, BEN]);
-    put(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
+    run(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
     ledger
 }
 

@@ -35,27 +35,27 @@ use uuid::Uuid;
 const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 
 /// Proposes `subject`, and returns the message that `ANN` would sign to approve it.
-fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
+fn propose_and_render(ledger: &mut TestLedger, subject: Subject) -> String {
     let command = propose(ledger, 1, subject);
     ledger.execute(command).unwrap();
     ledger.approval_message(proposal_id(1), ANN, Vote::Approve)
 }
 
 /// A copy of the policy in force, with the next version number.
-fn next(ledger: &TestLedger) -> Policy {
+fn next_policy(ledger: &TestLedger) -> Policy {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
 
 #[test]
-fn whoever_vouches_for_a_report_signs_its_hash() {
+fn the_message_for_an_evidence_report_contains_its_hash() {
     same_text("evidence-report.v1.txt", &approval_message::evidence(LOG, Digest([7; 32])));
 }
 
 /// The amount is above the threshold, so the message also shows the time lock.
 #[test]
-fn a_payment_approval_message_says_what_is_unusual() {
+fn a_payment_approval_message_highlights_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, WAITS_ABOVE + 1);
     ledger.execute(request).unwrap();
@@ -72,7 +72,7 @@ fn a_payment_approval_message_says_what_is_unusual() {
 /// With `subtract_fee`, the message shows the minimum that arrives. It also flags a destination
 /// that is a contract.
 #[test]
-fn a_payment_approval_message_says_how_much_arrives() {
+fn a_payment_approval_message_shows_the_net_amount() {
     let mut ledger = TestLedger::with_officers();
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, ETH_WALLET, 5_000)
@@ -106,7 +106,7 @@ fn only_lightning_has_invoices() {
 #[test]
 fn the_approval_message_for_a_policy_shows_what_would_change() {
     let mut ledger = TestLedger::with_officers();
-    let mut policy = next(&ledger);
+    let mut policy = next_policy(&ledger);
     let network = Network::LITECOIN_REGTEST;
     let address = address("rltc1qnew");
     let label = label("new-desk");
@@ -122,7 +122,7 @@ fn the_approval_message_for_a_policy_shows_what_would_change() {
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id, scope, effect: RuleEffect::Forbid });
     policy.prices = None;
-    same_text("approve-policy-change.v1.txt", &asks(&mut ledger, Subject::PolicyChange(policy)));
+    same_text("approve-policy-change.v1.txt", &propose_and_render(&mut ledger, Subject::PolicyChange(policy)));
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     let proposal = proposal_id(1);
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
-    let ask = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
-    ledger.execute(ask).unwrap();
+    let request = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
+    ledger.execute(request).unwrap();
     same_text(
         "approve-key-ceremony.v1.txt",
         &ledger.approval_message(proposal, ANN, Vote::Approve),
@@ -195,7 +195,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
 fn approval_messages_about_users_name_them_and_their_rights() {
     for change in users_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
-        same_text(&name, &asks(&mut TestLedger::with_officers(), Subject::Users(change)));
+        same_text(&name, &propose_and_render(&mut TestLedger::with_officers(), Subject::Users(change)));
     }
 }
 
@@ -213,10 +213,10 @@ fn the_approval_messages_for_releases_name_what_was_stopped() {
     let mut other = ledger.clone();
     same_text(
         "approve-unfreeze.v1.txt",
-        &asks(&mut ledger, Unfreeze { freezes: [freeze].into() }.into()),
+        &propose_and_render(&mut ledger, Unfreeze { freezes: [freeze].into() }.into()),
     );
     let key = ReleaseKey { key: FROST_KEY }.into();
-    same_text("approve-release-key.v1.txt", &asks(&mut other, key));
+    same_text("approve-release-key.v1.txt", &propose_and_render(&mut other, key));
 }
 
 #[test]
@@ -226,16 +226,16 @@ fn the_approval_messages_about_stuck_payments_name_them() {
     let mut other = ledger.clone();
     let transfer = transfer(1);
     let raise = RaiseMaxFee { transfer, max_fee: Amount::new(10_000) }.into();
-    same_text("approve-raise-max-fee.v1.txt", &asks(&mut ledger, raise));
+    same_text("approve-raise-max-fee.v1.txt", &propose_and_render(&mut ledger, raise));
     let cancel_on_chain = CancelOnChain { transfer, excluded_by: None }.into();
-    same_text("approve-cancel-on-chain.v1.txt", &asks(&mut other, cancel_on_chain));
+    same_text("approve-cancel-on-chain.v1.txt", &propose_and_render(&mut other, cancel_on_chain));
     let mut foreign = TestLedger::with_officers();
     foreign.start_signing(1, ETH_WALLET, 1_000);
     let transaction = txid(9);
-    let coins = Vec::new();
-    let foreign_transaction = ForeignTransaction { transaction, utxos: coins, next_nonce: Some(4) };
+    let no_utxos = Vec::new();
+    let foreign_transaction = ForeignTransaction { transaction, utxos: no_utxos, next_nonce: Some(4) };
     let excluded = CancelOnChain { transfer, excluded_by: Some(foreign_transaction) }.into();
-    same_text("approve-excluded.v1.txt", &asks(&mut foreign, excluded));
+    same_text("approve-excluded.v1.txt", &propose_and_render(&mut foreign, excluded));
 }
 
 /// Shows the ledger's balance and the on-chain balance, and names the client to be credited.
@@ -247,24 +247,24 @@ fn an_approval_message_about_a_discrepancy_shows_both_records() {
     let amount = Amount::new(5_000);
     ledger.execute(Command::FindDiscrepancy(surplus)).unwrap();
     let credit = CreditDiscrepancy { discrepancy, amount }.into();
-    same_text("approve-credit-discrepancy.v1.txt", &asks(&mut ledger, credit));
+    same_text("approve-credit-discrepancy.v1.txt", &propose_and_render(&mut ledger, credit));
 }
 
 #[test]
-fn the_approval_message_about_a_proof_of_reserves_says_what_it_shows() {
+fn the_approval_message_for_a_proof_of_reserves_matches_its_golden_file() {
     let mut ledger = TestLedger::with_officers();
-    same_text("approve-prove-reserves.v1.txt", &asks(&mut ledger, ProveReserves {}.into()));
+    same_text("approve-prove-reserves.v1.txt", &propose_and_render(&mut ledger, ProveReserves {}.into()));
 }
 
 #[test]
-fn the_genesis_message_has_every_word_of_the_governance_config() {
+fn the_genesis_message_shows_the_whole_governance_config() {
     same_text("genesis.v1.txt", &approval_message::genesis(&governance_with_officers()));
 }
 
 /// Genesis signatures cover only the message, so changing any field must change the text. That
 /// includes swapping a testnet for its mainnet, which has the same units.
 #[test]
-fn no_two_governance_configs_read_alike() {
+fn different_governance_configs_have_different_genesis_messages() {
     let network = Network::LITECOIN;
     let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
         &|c| c.policy.book_transfers = quorum(2, "treasury"),
@@ -306,7 +306,7 @@ fn no_two_governance_configs_read_alike() {
 }
 
 #[test]
-fn the_approval_message_for_a_rollback_says_what_is_given_up() {
+fn the_approval_message_for_a_rollback_shows_what_is_abandoned() {
     let head = |position, byte| {
         let position = Position::new(position).unwrap();
         Head { position, leaf: Digest([byte; 32]) }
@@ -332,8 +332,8 @@ fn a_signers_abstention_names_log_transfer_and_signer() {
 #[test]
 fn an_approval_message_is_printable_ascii() {
     let mut ledger = TestLedger::with_officers();
-    let policy = next(&ledger);
-    let text = asks(&mut ledger, Subject::PolicyChange(policy));
+    let policy = next_policy(&ledger);
+    let text = propose_and_render(&mut ledger, Subject::PolicyChange(policy));
     let text = text + &approval_message::genesis(&governance_with_officers());
     assert!(text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)));
 }

@@ -22,7 +22,7 @@ fn status(ledger: &TestLedger, n: u8) -> &'static str {
 }
 
 #[test]
-fn attempts_are_numbered_and_all_spend_the_same() {
+fn attempts_are_sequential_and_spend_the_same_inputs() {
     let mut ledger = TestLedger::funded();
     ledger.refused(ledger.attempt(1, 1), ErrorCode::TransferState);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -82,7 +82,7 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_participants() {
 }
 
 #[test]
-fn a_utxo_or_account_nonce_is_set_aside_once() {
+fn a_utxo_or_account_nonce_is_reserved_only_once() {
     let mut ledger = TestLedger::funded();
     for (first, second, wallet) in [(1, 2, LTC_WALLET), (3, 4, ETH_WALLET)] {
         ledger.approve_transfer(first, wallet, 1_000);
@@ -145,7 +145,7 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
 }
 
 #[test]
-fn the_chains_steps_come_in_order_and_may_be_repeated() {
+fn signing_broadcast_and_confirmation_are_ordered_and_idempotent() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.refused(broadcast(1, 1), ErrorCode::TransferState);
@@ -186,20 +186,20 @@ fn only_the_approved_payment_can_confirm() {
 fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    let promise = |n: u8| abstention(1, signer(n));
-    let forged = Abstention { signature: promise(3).signature, ..promise(1) };
+    let abstain = |n: u8| abstention(1, signer(n));
+    let forged = Abstention { signature: abstain(3).signature, ..abstain(1) };
     let other = Abstention { signer: signer(3), ..abstention(2, signer(3)) };
-    for few in [
+    for invalid in [
         vec![],
-        vec![promise(1)],
-        vec![promise(1), promise(1)],
+        vec![abstain(1)],
+        vec![abstain(1), abstain(1)],
         // A threshold of abstentions isn't enough: 2 was never named, and 1 and 3 may have signed.
-        vec![promise(1), promise(2)],
-        vec![promise(1), promise(2), promise(3)],
-        vec![forged, promise(3)],
-        vec![promise(1), other],
+        vec![abstain(1), abstain(2)],
+        vec![abstain(1), abstain(2), abstain(3)],
+        vec![forged, abstain(3)],
+        vec![abstain(1), other],
     ] {
-        ledger.refused(fail_with(1, few), ErrorCode::TransferAbstentions);
+        ledger.refused(fail_with(1, invalid), ErrorCode::TransferAbstentions);
     }
     // A second attempt adds signer 2 to those that must abstain.
     let mut again = ledger.clone();
@@ -208,15 +208,15 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     };
     attempt.signers = vec![signer(1), signer(2)];
     again.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
-    again.refused(fail_with(1, vec![promise(1), promise(2)]), ErrorCode::TransferAbstentions);
-    again.execute(fail_with(1, vec![promise(1), promise(2), promise(3)])).unwrap();
-    ledger.execute(fail_with(1, vec![promise(1), promise(3)])).unwrap();
+    again.refused(fail_with(1, vec![abstain(1), abstain(2)]), ErrorCode::TransferAbstentions);
+    again.execute(fail_with(1, vec![abstain(1), abstain(2), abstain(3)])).unwrap();
+    ledger.execute(fail_with(1, vec![abstain(1), abstain(3)])).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
 }
 
 /// Its funds and nonce are released, and its approvals are voided so that they can't be reused.
 #[test]
-fn a_failed_transfer_gives_everything_back() {
+fn a_failed_transfer_releases_its_reservations() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         ledger.approve_transfer(n, wallet, 1_000);
@@ -242,7 +242,7 @@ fn a_failed_transfer_gives_everything_back() {
 }
 
 #[test]
-fn a_transaction_of_the_bitcoin_family_never_fails_on_its_chain() {
+fn a_bitcoin_family_transaction_cannot_fail_on_chain() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
@@ -253,7 +253,7 @@ fn a_transaction_of_the_bitcoin_family_never_fails_on_its_chain() {
 }
 
 #[test]
-fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
+fn a_transfer_that_fails_on_chain_is_charged_its_fee() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.refused(fail_on_chain(1, 1), ErrorCode::TransferState);

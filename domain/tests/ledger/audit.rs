@@ -20,18 +20,18 @@ fn a_vote_is_dated_before_its_proposal_expires() {
 }
 
 #[test]
-fn a_request_does_not_outlive_the_policy() {
+fn a_requests_expiry_is_limited_by_the_policys_proposal_lifetime() {
     let ledger = TestLedger::funded();
-    let ask = |seconds| Command::RequestTransfer {
+    let request = |seconds| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         initiator: INITIATOR,
         expires_at: ledger.now.plus_seconds(seconds),
     };
     for seconds in [1, 86_400] {
-        ledger.clone().execute(ask(seconds)).unwrap();
+        ledger.clone().execute(request(seconds)).unwrap();
     }
-    ledger.clone().refused(ask(10 * 86_400), ErrorCode::ProposalExpiry);
+    ledger.clone().refused(request(10 * 86_400), ErrorCode::ProposalExpiry);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn change_comes_from_the_transfers_own_transaction() {
 }
 
 #[test]
-fn a_transfer_that_failed_on_its_chain_keeps_to_its_max_fee() {
+fn the_fee_of_an_on_chain_failure_cannot_exceed_the_max_fee() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 500_000);
     ledger.execute(signed(1, 1)).unwrap();

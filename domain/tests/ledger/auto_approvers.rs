@@ -25,7 +25,7 @@ fn auto_approver(id: UserId, group: &str) -> User {
 }
 
 /// A funded ledger with the auto-approvers `ONE` and `TWO` in a group of their own.
-fn book_with_auto_approvers() -> TestLedger {
+fn ledger_with_auto_approvers() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
         governance::change(&mut ledger, n, UserChange::Enroll(auto_approver(id, "auto-approvers")));
@@ -34,7 +34,7 @@ fn book_with_auto_approvers() -> TestLedger {
 }
 
 /// Changes the LTC rule so that two auto-approvers approve withdrawals of up to 10 000.
-fn ask_auto_approvers(policy: &mut Policy) {
+fn require_auto_approvers(policy: &mut Policy) {
     let tiers = vec![ApprovalTier {
         up_to: Amount::new(10_000),
         require: quorum(2, "auto-approvers"),
@@ -44,7 +44,7 @@ fn ask_auto_approvers(policy: &mut Policy) {
 }
 
 /// Proposes a user change, as proposal 9.
-fn users(ledger: &TestLedger, change: UserChange) -> Command {
+fn propose_user_change(ledger: &TestLedger, change: UserChange) -> Command {
     governance::propose(ledger, 9, Subject::Users(change))
 }
 
@@ -53,28 +53,28 @@ fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
     policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per, max }));
 }
 
-const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
+const DAILY_MAX: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
 
 /// An amount limit per wallet is enough. Limits by count, or per destination or client, are not.
 #[test]
 fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
-    let mut ledger = book_with_auto_approvers();
-    let unlimited = policy::propose(&ledger, PROPOSAL, ask_auto_approvers);
+    let mut ledger = ledger_with_auto_approvers();
+    let unlimited = policy::propose(&ledger, PROPOSAL, require_auto_approvers);
     ledger.refused(unlimited, ErrorCode::PolicyInvalid);
     for (per, max) in [
         (LimitPer::All, VelocityLimit::Count { transfers: 1 }),
-        (LimitPer::Destination, MOST),
-        (LimitPer::Client, MOST),
+        (LimitPer::Destination, DAILY_MAX),
+        (LimitPer::Client, DAILY_MAX),
     ] {
         let weak = policy::propose(&ledger, PROPOSAL, |policy| {
-            ask_auto_approvers(policy);
+            require_auto_approvers(policy);
             limit(policy, per, max);
         });
         ledger.refused(weak, ErrorCode::PolicyInvalid);
     }
     let limited = policy::propose(&ledger, PROPOSAL, |policy| {
-        ask_auto_approvers(policy);
-        limit(policy, LimitPer::Wallet, MOST);
+        require_auto_approvers(policy);
+        limit(policy, LimitPer::Wallet, DAILY_MAX);
     });
     ledger.execute(limited).unwrap();
 }
@@ -85,30 +85,30 @@ fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
 fn a_group_cannot_get_enough_auto_approvers_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
     governance::change(&mut ledger, 1, UserChange::Enroll(auto_approver(ONE, "board")));
-    let second = users(&ledger, UserChange::Enroll(auto_approver(TWO, "board")));
+    let second = propose_user_change(&ledger, UserChange::Enroll(auto_approver(TWO, "board")));
     ledger.refused(second, ErrorCode::PolicyInvalid);
 }
 
 #[test]
 fn auto_approvers_approve_transfers_but_no_changes_of_users() {
-    let mut ledger = book_with_auto_approvers();
+    let mut ledger = ledger_with_auto_approvers();
     policy::enact(&mut ledger, PROPOSAL, |policy| {
-        ask_auto_approvers(policy);
-        limit(policy, LimitPer::All, MOST);
+        require_auto_approvers(policy);
+        limit(policy, LimitPer::All, DAILY_MAX);
     });
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let text = ledger.approval_message(transfer_proposal(1), ONE, Vote::Approve);
     assert!(text.contains(&format!("I, approver {ONE} (an auto-approver),\nAPPROVE")), "{text}");
     ledger.approve(transfer_proposal(1), &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
-    ledger.execute(users(&ledger, UserChange::Remove { user: DAN })).unwrap();
+    ledger.execute(propose_user_change(&ledger, UserChange::Remove { user: DAN })).unwrap();
     let vote = ledger.vote(governance::proposal_id(9), ONE, Vote::Approve);
     ledger.refused(vote, ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
-fn auto_approvers_approve_book_transfers_if_the_policy_asks_them() {
-    let mut ledger = book_with_auto_approvers();
+fn auto_approvers_approve_book_transfers_if_the_policy_names_them() {
+    let mut ledger = ledger_with_auto_approvers();
     book_transfers::allow(&mut ledger, "auto-approvers");
     let proposal = book_transfers::open(&mut ledger, &book_transfers::sale("trades", 1_000));
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::ApproverNotInGroup);
@@ -117,10 +117,10 @@ fn auto_approvers_approve_book_transfers_if_the_policy_asks_them() {
 }
 
 #[test]
-fn auto_approvers_count_as_nobody_in_governance() {
-    let mut ledger = book_with_auto_approvers();
+fn auto_approvers_do_not_count_towards_governance_quorums() {
+    let mut ledger = ledger_with_auto_approvers();
     let by_auto_approvers = quorums(2, "auto-approvers");
-    let theirs = users(&ledger, UserChange::ChangeQuorums(by_auto_approvers));
+    let theirs = propose_user_change(&ledger, UserChange::ChangeQuorums(by_auto_approvers));
     ledger.refused(theirs, ErrorCode::QuorumUnmeetable);
 }
 
@@ -136,7 +136,7 @@ fn an_auto_approver_is_an_approver_in_a_group_with_an_ed25519_key() {
         User { groups: [].into(), ..usual() },
         User { approval_keys: vec![key], ..usual() },
     ] {
-        let enroll = users(&ledger, UserChange::Enroll(wrong));
+        let enroll = propose_user_change(&ledger, UserChange::Enroll(wrong));
         ledger.refused(enroll, ErrorCode::GovernanceInvalid);
     }
 }

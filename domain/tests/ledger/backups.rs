@@ -43,7 +43,7 @@ fn signed_drill(mut drilled: RecoveryDrilled) -> Command {
 }
 
 /// A valid but unsigned report of a drill by two shard holders.
-fn practice(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
+fn drill_report(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
     let officers = OFFICERS[..2].to_vec();
     RecoveryDrilled {
         signer: participant,
@@ -59,7 +59,7 @@ pub(crate) fn drilled() -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
     ledger.wait(3_600);
-    ledger.execute(signed_drill(practice(signer(1), ledger.now))).unwrap();
+    ledger.execute(signed_drill(drill_report(signer(1), ledger.now))).unwrap();
     ledger
 }
 
@@ -88,7 +88,7 @@ fn backups_and_drills_are_signed_by_the_signer() {
         backed_up.officers.swap(0, 1);
     }
     ledger.refused(forged, ErrorCode::KeyBackup);
-    let mut altered = signed_drill(practice(signer(1), ledger.now));
+    let mut altered = signed_drill(drill_report(signer(1), ledger.now));
     if let Command::DrillKey { drilled, .. } = &mut altered {
         drilled.officers = vec![ANN, CAT];
     }
@@ -103,10 +103,10 @@ fn a_repeated_report_changes_nothing() {
     let backed_up = ledger.state.keys[&FROST_KEY].existing().unwrap().backups[&signer(1)].clone();
     let taken_at = backed_up.taken_at;
     ledger.execute(Command::BackUpKey { key: FROST_KEY, backed_up }).unwrap();
-    let drill = signed_drill(practice(signer(1), ledger.now));
+    let drill = signed_drill(drill_report(signer(1), ledger.now));
     ledger.execute(drill.clone()).unwrap();
     assert_eq!(ledger.history.len(), history);
-    ledger.refused(signed_drill(practice(signer(1), taken_at)), ErrorCode::KeyBackup);
+    ledger.refused(signed_drill(drill_report(signer(1), taken_at)), ErrorCode::KeyBackup);
     let other = BackedUp { threshold: 3, ..report(signer(1), taken_at) };
     let three = vec![Bytes(vec![2; 33]); 3];
     ledger.refused(signed_backup(BackedUp { commitment: three, ..other }), ErrorCode::KeyBackup);
@@ -118,7 +118,7 @@ fn a_repeated_report_changes_nothing() {
 }
 
 #[test]
-fn a_report_of_the_future_or_of_last_week_is_refused() {
+fn a_future_dated_or_stale_report_is_refused() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
     // A signer's clock may be up to 10 minutes ahead.
@@ -128,19 +128,19 @@ fn a_report_of_the_future_or_of_last_week_is_refused() {
 }
 
 #[test]
-fn a_backup_has_known_officers_and_needs_two() {
+fn a_backup_needs_distinct_known_holders_and_a_threshold_of_at_least_two() {
     let ledger = TestLedger::funded();
-    let right = || report(signer(1), ledger.now);
-    let stranger = UserId(Uuid::from_u128(0x999));
+    let valid = || report(signer(1), ledger.now);
+    let unknown_user = UserId(Uuid::from_u128(0x999));
     for wrong in [
-        BackedUp { officers: vec![ANN, stranger, BEN], ..right() },
-        BackedUp { officers: vec![ANN, BEN, ANN], ..right() },
-        BackedUp { threshold: 1, commitment: vec![Bytes(vec![2; 33])], ..right() },
-        BackedUp { officers: vec![ANN], ..right() },
-        BackedUp { commitment: vec![Bytes(vec![2; 33])], ..right() },
-        BackedUp { commitment: vec![Bytes(vec![2; 32]); 2], ..right() },
-        BackedUp { epoch: 2, ..right() },
-        BackedUp { signer: signer(4), ..right() },
+        BackedUp { officers: vec![ANN, unknown_user, BEN], ..valid() },
+        BackedUp { officers: vec![ANN, BEN, ANN], ..valid() },
+        BackedUp { threshold: 1, commitment: vec![Bytes(vec![2; 33])], ..valid() },
+        BackedUp { officers: vec![ANN], ..valid() },
+        BackedUp { commitment: vec![Bytes(vec![2; 33])], ..valid() },
+        BackedUp { commitment: vec![Bytes(vec![2; 32]); 2], ..valid() },
+        BackedUp { epoch: 2, ..valid() },
+        BackedUp { signer: signer(4), ..valid() },
     ] {
         ledger.clone().refused(signed_backup(wrong), ErrorCode::KeyBackup);
     }
@@ -151,13 +151,13 @@ fn a_backup_has_known_officers_and_needs_two() {
 fn a_drill_needs_enough_officers_of_a_current_backup() {
     let ledger = drilled();
     let at = ledger.now.plus_seconds(60);
-    let right = || practice(signer(1), at);
+    let valid = || drill_report(signer(1), at);
     for wrong in [
-        RecoveryDrilled { officers: vec![ANN], ..right() },
-        RecoveryDrilled { officers: vec![ANN, ANN], ..right() },
-        RecoveryDrilled { officers: vec![ANN, DAN], ..right() },
-        RecoveryDrilled { epoch: 2, ..right() },
-        RecoveryDrilled { signer: signer(2), ..right() },
+        RecoveryDrilled { officers: vec![ANN], ..valid() },
+        RecoveryDrilled { officers: vec![ANN, ANN], ..valid() },
+        RecoveryDrilled { officers: vec![ANN, DAN], ..valid() },
+        RecoveryDrilled { epoch: 2, ..valid() },
+        RecoveryDrilled { signer: signer(2), ..valid() },
     ] {
         ledger.clone().refused(signed_drill(wrong), ErrorCode::KeyBackup);
     }
@@ -166,11 +166,11 @@ fn a_drill_needs_enough_officers_of_a_current_backup() {
 #[test]
 fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     let mut without = TestLedger::funded();
-    let ask = restore(&without);
-    without.refused(ask, ErrorCode::KeyBackup);
+    let request = restore(&without);
+    without.refused(request, ErrorCode::KeyBackup);
     let mut ledger = drilled();
-    let ask = restore(&ledger);
-    ledger.execute(ask).unwrap();
+    let request = restore(&ledger);
+    ledger.execute(request).unwrap();
     let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
     assert_eq!(change.participants.len(), 3);
     assert!(!change.approved);

@@ -135,7 +135,7 @@ fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
 }
 
 /// Proposes and approves `subject`.
-fn agree(ledger: &mut TestLedger, subject: Subject) {
+fn propose_and_approve(ledger: &mut TestLedger, subject: Subject) {
     let (proposal, command) = propose(ledger, subject);
     ledger.execute(command).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
@@ -174,7 +174,7 @@ fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
 }
 
 /// The types of transfer `n`'s events, in order.
-fn story(ledger: &TestLedger, n: u8) -> Vec<&'static str> {
+fn event_kinds(ledger: &TestLedger, n: u8) -> Vec<&'static str> {
     let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
     let own = events.filter(|(stream, _)| *stream == Stream::Transfer(transfer(n)));
     own.map(|(_, event)| event.kind()).collect()
@@ -188,7 +188,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn a_member_has_the_story_of_a_single_payment() {
+fn a_member_has_the_events_of_a_single_payment() {
     let mut ledger = signing();
     ledger.authorized(BATCH, 1).unwrap();
     for step in [sign(BATCH, 1), broadcast(BATCH, 1), confirm_batch(1, 3_000, 500)] {
@@ -199,13 +199,13 @@ fn a_member_has_the_story_of_a_single_payment() {
     ledger.execute(finalize(BATCH)).unwrap();
     let expected = "requested approved batched attempt-authorized attempt-signed attempt-broadcast \
                     confirmed finalized";
-    assert_eq!(story(&ledger, 2).join(" ").replace("transfer.", ""), expected);
+    assert_eq!(event_kinds(&ledger, 2).join(" ").replace("transfer.", ""), expected);
     assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
 }
 
 /// The fee is split evenly, except that no share exceeds its member's max fee.
 #[test]
-fn nobody_pays_more_than_their_max_fee() {
+fn no_member_pays_more_than_its_max_fee() {
     for (fee, shares) in [(3, [1, 1, 1]), (901, [400, 100, 401]), (1_600, [1_000, 100, 500])] {
         let mut ledger = approved(&[1_000, 100, 500]);
         ledger.refused(batch(&[1, 2, 3], 1_601), ErrorCode::MaxFee);
@@ -294,7 +294,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
 }
 
 #[test]
-fn members_of_an_unsigned_batch_are_paid_alone() {
+fn members_of_a_failed_unsigned_batch_are_paid_individually() {
     let mut ledger = signing();
     ledger.refused(fail(BATCH), ErrorCode::TransferAbstentions);
     ledger.execute(ledger.fail(BATCH)).unwrap();
@@ -314,7 +314,7 @@ fn the_members_of_a_batch_never_change() {
 }
 
 #[test]
-fn a_frozen_member_waits_alone_once_signers_abstain() {
+fn a_frozen_member_does_not_block_the_others_once_signers_abstain() {
     let mut ledger = signing();
     freeze_first_member(&mut ledger);
     ledger.execute(ledger.fail(BATCH)).unwrap();
@@ -329,7 +329,7 @@ fn a_frozen_member_waits_alone_once_signers_abstain() {
 #[test]
 fn abstentions_dont_revive_members_of_a_canceled_batch() {
     let mut ledger = signing();
-    agree(&mut ledger, cancel_on_chain(BATCH));
+    propose_and_approve(&mut ledger, cancel_on_chain(BATCH));
     ledger.execute(ledger.fail(BATCH)).unwrap();
     assert_eq!(states(&ledger), ["failed"; 3]);
     check_books(&ledger, 0, 0);
@@ -338,7 +338,7 @@ fn abstentions_dont_revive_members_of_a_canceled_batch() {
 /// Attempt 1 was never recorded as signed, but appears on chain while its cancellation is being
 /// signed.
 #[test]
-fn a_hidden_attempt_on_the_chain_pays_all_members() {
+fn an_unrecorded_attempt_found_on_chain_pays_all_members() {
     let mut ledger = signing();
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.refused(ledger.fail(BATCH), ErrorCode::TransferState);
@@ -360,7 +360,7 @@ fn a_members_raised_max_fee_lets_the_batch_cost_more() {
     ledger.refused(pay(&ledger, BATCH, 2, 3_001), ErrorCode::MaxFee);
     let raise = |n| RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(4_000) };
     assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
-    agree(&mut ledger, raise(2).into());
+    propose_and_approve(&mut ledger, raise(2).into());
     ledger.execute(pay(&ledger, BATCH, 2, 5_000)).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
@@ -376,7 +376,7 @@ fn a_cancellation_ends_all_members() {
     freeze_first_member(&mut ledger);
     let cancel = authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
-    agree(&mut ledger, cancel_on_chain(BATCH));
+    propose_and_approve(&mut ledger, cancel_on_chain(BATCH));
     ledger.execute(cancel).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
@@ -390,7 +390,7 @@ fn a_cancellation_ends_all_members() {
 /// Otherwise a compromised server could report a paid batch as canceled, then pay one member again
 /// from the cancellation's output and the others from unrelated UTXOs.
 #[test]
-fn all_money_of_a_canceled_batch_must_spend_its_output() {
+fn all_refunds_of_a_canceled_batch_must_spend_the_cancellations_output() {
     let mut ledger = signing();
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
@@ -407,7 +407,7 @@ fn all_money_of_a_canceled_batch_must_spend_its_output() {
 }
 
 #[test]
-fn a_reorg_holds_each_members_money_again() {
+fn a_reorg_locks_each_members_funds_again() {
     let mut ledger = signing();
     for step in [sign(BATCH, 1), confirm_batch(1, 3_000, 500), undo(BATCH)] {
         ledger.execute(step).unwrap();
@@ -420,7 +420,7 @@ fn a_reorg_holds_each_members_money_again() {
 }
 
 #[test]
-fn members_fail_if_others_spent_the_batchs_utxos() {
+fn members_fail_if_a_foreign_transaction_spent_the_batchs_utxos() {
     let mut ledger = signing();
     ledger.execute(sign(BATCH, 1)).unwrap();
     let foreign =
@@ -446,7 +446,7 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
 /// Observers (independent services that attest on-chain facts) attest the batch, and not each
 /// member.
 #[test]
-fn observers_must_see_the_batch_before_it_ends() {
+fn observers_must_attest_the_batch_before_it_ends() {
     let mut ledger = with_observers(approved(&[1_000; 3]));
     ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();

@@ -6,7 +6,7 @@
 
 use crate::{
     commands::seen,
-    forgetting::{forget, pay},
+    forgetting::{wait_until_pruned, pay},
     genesis::*,
     golden::same_text,
     governance::{self, proposal_id},
@@ -36,7 +36,7 @@ pub(crate) const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
 const BUYER_ETH: AccountId = AccountId(Uuid::from_u128(0x2d));
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
 /// The initial balance of each of the first client's accounts.
-const MONEY: u128 = 1_800_000;
+const INITIAL_BALANCE: u128 = 1_800_000;
 
 /// Opens the buyer's accounts, and enacts a policy that permits book transfers with two approvals
 /// from `group`.
@@ -142,7 +142,7 @@ fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u12
 /// A ledger in which the buyer received 5 000 wei, and then traded 3 000 of them for 1 000 litoshi.
 pub(crate) fn traded() -> TestLedger {
     let mut ledger = exchange();
-    limit(&mut ledger, LimitPer::Client, MONEY);
+    limit(&mut ledger, LimitPer::Client, INITIAL_BALANCE);
     carry_out(&mut ledger, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
     let mut trade = sale("trades", 1_000);
     trade.from.extend(side(&[BUYER_ETH], 3_000));
@@ -155,7 +155,7 @@ pub(crate) fn traded() -> TestLedger {
 fn a_trade_changes_all_balances_in_one_entry() {
     let ledger = traded();
     let totals = [LTC_ACCOUNT, BUYER_LTC, ETH_ACCOUNT, BUYER_ETH].map(|id| total(&ledger, id));
-    assert_eq!(totals, [MONEY - 1_000, 1_000, MONEY - 2_000, 2_000]);
+    assert_eq!(totals, [INITIAL_BALANCE - 1_000, 1_000, INITIAL_BALANCE - 2_000, 2_000]);
     assert_eq!(ledger.state.wallets, exchange().state.wallets);
     let events = &ledger.history.last().unwrap().events;
     let kinds: Vec<_> = events.iter().map(|(_, event)| event.kind()).collect();
@@ -178,12 +178,12 @@ fn a_book_transfer_is_written_as_in_its_golden_files() {
 }
 
 #[test]
-fn nobody_can_book_unless_the_policy_says_who_approves() {
+fn book_transfers_are_refused_unless_the_policy_names_their_approvers() {
     refused(&mut TestLedger::funded(), &sale("trades", 1_000), ErrorCode::BookTransferInvalid);
 }
 
 #[test]
-fn a_policy_asks_a_real_quorum_about_book_transfers() {
+fn a_policy_must_require_a_valid_quorum_for_book_transfers() {
     let mut ledger = TestLedger::with_officers();
     for (book_transfers, code) in [
         (quorum(1, "treasury"), ErrorCode::PolicyInvalid),
@@ -245,12 +245,12 @@ fn a_book_transfer_names_existing_accounts_once_with_an_amount() {
 }
 
 #[test]
-fn a_book_transfer_takes_nothing_that_is_held() {
+fn a_book_transfer_cannot_move_locked_funds() {
     let mut ledger = exchange();
     // Locks 2 000: the amount plus the max fee.
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    refused(&mut ledger, &sale("trades", MONEY - 1_999), ErrorCode::AccountOverdraw);
-    carry_out(&mut ledger, &sale("trades", MONEY - 2_000));
+    refused(&mut ledger, &sale("trades", INITIAL_BALANCE - 1_999), ErrorCode::AccountOverdraw);
+    carry_out(&mut ledger, &sale("trades", INITIAL_BALANCE - 2_000));
 }
 
 /// An `exchange` ledger with a freeze on `scope`.
@@ -263,7 +263,7 @@ fn frozen(scope: FreezeScope) -> TestLedger {
 }
 
 #[test]
-fn a_frozen_client_can_get_money_but_gives_none() {
+fn a_frozen_client_can_receive_but_not_send() {
     let book_transfer = sale("trades", 1_000);
     for scope in [FreezeScope::Client(CLIENT), FreezeScope::Everything] {
         refused(&mut frozen(scope), &book_transfer, ErrorCode::Frozen);
@@ -274,7 +274,7 @@ fn a_frozen_client_can_get_money_but_gives_none() {
 #[test]
 fn a_last_approval_that_was_refused_can_be_given_again() {
     let mut ledger = exchange();
-    let proposal = open(&mut ledger, &sale("trades", MONEY));
+    let proposal = open(&mut ledger, &sale("trades", INITIAL_BALANCE));
     ledger.approve(proposal, &[ANN]);
     // A withdrawal locks part of the balance before the last approval arrives.
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -284,13 +284,13 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
     ledger.execute(last_approval).unwrap();
-    assert_eq!(total(&ledger, BUYER_LTC), MONEY);
+    assert_eq!(total(&ledger, BUYER_LTC), INITIAL_BALANCE);
 }
 
 #[test]
-fn what_a_client_gets_covers_their_overdraft_first() {
+fn incoming_funds_repay_an_overdraft_first() {
     let mut ledger = exchange();
-    carry_out(&mut ledger, &sale("everything", MONEY));
+    carry_out(&mut ledger, &sale("everything", INITIAL_BALANCE));
     // Reverting a deposit that the client has already spent leaves an overdraft of 600 000.
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -322,7 +322,7 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
 }
 
 #[test]
-fn a_stricter_policy_counts_for_open_book_transfers() {
+fn a_stricter_policy_applies_to_open_book_transfers() {
     let proposal = id_of(&sale("trades", 1_000));
     let mut ledger = tightened_to(quorum(3, "treasury"));
     for (user, booked) in [(BEN, 0), (CAT, 1_000)] {
@@ -341,12 +341,12 @@ fn the_reference_of_a_book_transfer_is_used_once() {
     let next_day = BookTransfer { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
     carry_out(&mut ledger, &next_day);
     // Once the ID has been pruned from the state, its old order date prevents a replay.
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);
 }
 
 #[test]
-fn a_book_transfer_has_the_id_that_follows_from_its_reference() {
+fn a_book_transfers_id_must_be_derived_from_its_reference() {
     let mut ledger = exchange();
     let book_transfer = sale("trades", 1_000);
     let proposal = id_of(&book_transfer);
@@ -379,7 +379,7 @@ fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
 /// Forges entries that omit the debit or post too early. `forgery.rs` additionally mutates every
 /// value in a book transfer's entries.
 #[test]
-fn readers_accept_postings_only_with_the_last_approval() {
+fn verifiers_accept_postings_only_with_the_last_approval() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     let first_approval = ledger.vote(proposal, ANN, Vote::Approve);
@@ -399,11 +399,11 @@ fn readers_accept_postings_only_with_the_last_approval() {
 }
 
 #[test]
-fn approvers_read_each_account_of_a_book_transfer() {
+fn the_approval_message_lists_each_account() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
-    let question = r#"
+    let expected = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
 Reference:    "trades"
 Ordered on:   2026-11-22
@@ -416,12 +416,12 @@ To:           0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
   Of client:  00000000-0000-0000-0000-00000000005c
 
 Asked by:"#;
-    assert!(text.contains(question), "{text}");
+    assert!(text.contains(expected), "{text}");
 }
 
 /// Regression test: the approval message used to omit all accounts when there were more than ten.
 #[test]
-fn approvers_read_each_account_of_a_large_book_transfer() {
+fn the_approval_message_lists_each_account_of_a_large_book_transfer() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 50);
     let large = open(&mut ledger, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
@@ -503,7 +503,7 @@ fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
 }
 
 #[test]
-fn a_proof_of_reserves_has_the_book_transfers_before_its_opening() {
+fn a_proof_of_reserves_includes_only_earlier_book_transfers() {
     let mut ledger = traded();
     ledger.execute(governance::propose(&ledger, 1, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -511,7 +511,7 @@ fn a_proof_of_reserves_has_the_book_transfers_before_its_opening() {
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut owed_to_buyer = BTreeMap::new();
     let built = Claims::from_state(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
-        assert_eq!(tree.root().owed, MONEY);
+        assert_eq!(tree.root().owed, INITIAL_BALANCE);
         let (_, claim) = tree.proofs().find(|(client, _)| *client == BUYER.0).unwrap();
         owed_to_buyer.insert(asset, claim.amount);
         Ok::<(), TreeError>(())
@@ -578,7 +578,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
 /// policy requires neither screening nor observers.
 #[test]
 fn log_bytes_of_a_withdrawal_to_a_new_address() {
-    let mut ledger = orders::paying_anybody();
+    let mut ledger = orders::with_wildcard_allowlist();
     let start = ledger.history.len();
     let withdrawal = orders::to_new_address(&ledger, 4_711);
     pay(&mut ledger, withdrawal);

@@ -23,7 +23,7 @@ use strongroom_domain::{
 };
 
 /// The initial balance of the first client's account.
-const MONEY: u128 = 1_800_000;
+const INITIAL_BALANCE: u128 = 1_800_000;
 
 /// A funded ledger in which transfers and book transfers need two `treasury` approvals.
 fn exchange() -> TestLedger {
@@ -83,7 +83,7 @@ fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) 
 }
 
 /// The reason why a bulk approval skipped this proposal.
-fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
+fn skip_reason(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
     why_left_out(&ledger.state, proposal, approver, ledger.now).code
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn approved() -> TestLedger {
 
 /// Also checks that a bulk approval stops counting when its approver is removed.
 #[test]
-fn signers_sign_what_lists_have_approved() {
+fn signers_accept_bulk_approvals() {
     let mut ledger = approved();
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     assert_eq!(ledger.authorized(2, 1), Ok(()));
@@ -127,14 +127,14 @@ fn the_approval_message_has_totals_and_every_warning() {
     // Apart from its header and the fields below, each line of an individual approval message must
     // appear in that proposal's section or in the shared preamble.
     let (shared, parts) = text.split_once("\nNumber ").unwrap();
-    let is_only_alone = |line: &&str| {
+    let is_omitted_in_bulk = |line: &&str| {
         let names =
             ["Transfer:", "Rules passed:", "Valid until:", "Policy:", "Proposal:", "Opened"];
         names.iter().any(|name| line.starts_with(name))
     };
     for (id, part) in proposals.iter().zip(parts.split("\nNumber ")) {
         let alone = ledger.approval_message(*id, ANN, Vote::Approve);
-        for line in alone.lines().skip(5).filter(|line| !is_only_alone(line)) {
+        for line in alone.lines().skip(5).filter(|line| !is_omitted_in_bulk(line)) {
             assert!(part.contains(line) || shared.contains(line), "{line} is missing in\n{text}");
         }
     }
@@ -162,13 +162,13 @@ fn a_signature_counts_only_for_its_own_list() {
 }
 
 #[test]
-fn a_list_cannot_be_altered() {
-    let is_list = |command: &Command| matches!(command, Command::BulkApprove { .. });
-    check_cannot_be_altered(&approved().history, is_list);
+fn a_bulk_approval_cannot_be_altered() {
+    let is_bulk_approval = |command: &Command| matches!(command, Command::BulkApprove { .. });
+    check_cannot_be_altered(&approved().history, is_bulk_approval);
 }
 
 #[test]
-fn a_list_has_1_to_100_different_payments() {
+fn a_bulk_approval_covers_1_to_100_distinct_payments() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1; MAX_BULK_APPROVALS + 1]);
     ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);
@@ -182,7 +182,7 @@ fn a_list_has_1_to_100_different_payments() {
 }
 
 #[test]
-fn approvals_that_cannot_count_stop_no_others() {
+fn ineligible_approvals_are_skipped_without_blocking_the_rest() {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000; 4]);
     let mut own = ledger.request(5, LTC_WALLET, 1_000);
@@ -198,9 +198,9 @@ fn approvals_that_cannot_count_stop_no_others() {
     ledger.execute(ledger.vote(proposals[2], ANN, Vote::Reject)).unwrap();
     assert_eq!(approval(&ledger, &proposals, ANN), signed_before, "the text has changed");
     assert_eq!(approve(&mut ledger, &proposals, ANN), [proposals[3]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);
-    assert_eq!(left_out_by(&ledger, proposals[2], ANN), ErrorCode::AlreadyVoted);
-    assert_eq!(left_out_by(&ledger, proposals[4], ANN), ErrorCode::MakerChecker);
+    assert_eq!(skip_reason(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);
+    assert_eq!(skip_reason(&ledger, proposals[2], ANN), ErrorCode::AlreadyVoted);
+    assert_eq!(skip_reason(&ledger, proposals[4], ANN), ErrorCode::MakerChecker);
     assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a replay has no effect");
     ledger.wait(3_600);
     assert_eq!(approve(&mut ledger, &proposals, DAN), []);
@@ -222,11 +222,11 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
 #[test]
 fn book_transfers_of_a_list_must_fit_the_balance_together() {
     let mut ledger = exchange();
-    let sales = [sale("a", MONEY - 10), sale("b", 11), sale("c", 10)];
+    let sales = [sale("a", INITIAL_BALANCE - 10), sale("b", 11), sale("c", 10)];
     let proposals = sales.map(|book_transfer| book_transfers::open(&mut ledger, &book_transfer));
     assert_eq!(approve(&mut ledger, &proposals, ANN), proposals);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::AccountOverdraw);
+    assert_eq!(skip_reason(&ledger, proposals[1], BEN), ErrorCode::AccountOverdraw);
 }
 
 #[test]
@@ -237,22 +237,22 @@ fn book_transfers_of_a_list_must_fit_a_velocity_limit_together() {
     let proposals = sales.map(|book_transfer| book_transfers::open(&mut ledger, &book_transfer));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::Policy);
+    assert_eq!(skip_reason(&ledger, proposals[1], BEN), ErrorCode::Policy);
 }
 
 /// Both would be decided on the same state and repay the same overdraft, so the second is skipped
 /// and must be approved again.
 #[test]
-fn two_book_transfers_of_a_list_do_not_cover_one_overdraft() {
+fn two_book_transfers_in_a_list_cannot_repay_the_same_overdraft() {
     let mut ledger = exchange();
-    book_transfers::carry_out(&mut ledger, &sale("everything", MONEY));
+    book_transfers::carry_out(&mut ledger, &sale("everything", INITIAL_BALANCE));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
     let proposals = ["a", "b"].map(|reference| book_transfers::open(&mut ledger, &back(reference)));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::BookTransferInvalid);
+    assert_eq!(skip_reason(&ledger, proposals[1], BEN), ErrorCode::BookTransferInvalid);
     assert_eq!(approve(&mut ledger, &proposals[1..], BEN), proposals[1..]);
     assert!(ledger.state.owing.is_empty());
 }

@@ -7,7 +7,7 @@
 
 use crate::{
     commands::*,
-    forgetting::forget,
+    forgetting::wait_until_pruned,
     genesis::*,
     ledger::*,
     names::*,
@@ -45,7 +45,7 @@ fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
 
 /// A ledger whose policy allowlists a token contract and a router. The client has 1 000 tokens and
 /// a daily limit of 600, and its ETH account serves as the gas station.
-fn admitting() -> TestLedger {
+fn ledger_with_contracts() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     tokens::admit(&mut ledger, "treasury");
     tokens::receive(&mut ledger, 9, 1_000);
@@ -123,7 +123,7 @@ fn sign_attempt(ledger: &mut TestLedger, n: u8) {
 
 /// A ledger with an approved swap of 400 tokens.
 fn approved_swap() -> TestLedger {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_contracts();
     approve(&mut ledger, CALL, swap(CALL, 400));
     ledger
 }
@@ -179,7 +179,7 @@ fn freeze_contract(at: &str) -> Command {
 }
 
 #[test]
-fn calls_are_booked_like_payments() {
+fn calls_are_posted_like_payments() {
     let ledger = called();
     let funds = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds;
     assert_eq!(funds.total(usdc()).units(), 600);
@@ -192,7 +192,7 @@ fn calls_are_booked_like_payments() {
 }
 
 #[test]
-fn a_wrong_function_is_explained() {
+fn an_invalid_function_template_has_a_helpful_error() {
     for (text, advice) in [
         ("", "begin with its name"),
         ("claim", "expected `(`"),
@@ -225,8 +225,8 @@ fn a_wrong_function_is_explained() {
 /// These functions could move or approve tokens without counting against the policy's limits, or
 /// are otherwise invalid.
 #[test]
-fn a_policy_admits_nothing_that_evades_its_limits() {
-    let mut ledger = admitting();
+fn a_policy_cannot_allowlist_functions_that_evade_its_limits() {
+    let mut ledger = ledger_with_contracts();
     let functions = [
         "transfer(address {to}, uint256 {sum})",
         "transferFrom(address {wallet}, address {to}, uint256 {sum})",
@@ -259,8 +259,8 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
 
 /// Adding a function takes a quorum, and restarts the cooling-off period of that entry only.
 #[test]
-fn an_entry_with_other_functions_is_new() {
-    let mut ledger = admitting();
+fn adding_a_function_counts_as_a_new_allowlist_entry() {
+    let mut ledger = ledger_with_contracts();
     let add = |policy: &mut Policy| {
         policy.destinations.last_mut().unwrap().calls.push("exit()".parse().unwrap());
     };
@@ -274,8 +274,8 @@ fn an_entry_with_other_functions_is_new() {
 }
 
 #[test]
-fn a_request_must_fit_its_function() {
-    let mut ledger = admitting();
+fn a_request_must_match_its_function_template() {
+    let mut ledger = ledger_with_contracts();
     let with_values = |values| paying(1, call(1, ROUTER, SWAP, values));
     let block = call(1, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]);
     for (intent, advice) in [
@@ -303,7 +303,7 @@ fn a_request_must_fit_its_function() {
 
 #[test]
 fn a_client_cannot_claim_anothers_reward() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_contracts();
     let intent = Intent {
         account: tokens::GAS,
         fee_account: tokens::GAS,
@@ -313,7 +313,7 @@ fn a_client_cannot_claim_anothers_reward() {
 }
 
 #[test]
-fn approvers_read_the_function_and_each_value() {
+fn the_approval_message_shows_the_function_and_each_argument() {
     let text = approved_swap().approval_message(transfer_proposal(CALL), CAT, Vote::Approve);
     let lines = format!(
         "To:           {ROUTER}\nCalls:        {SWAP}\n  least:      0.000000000000000080 ETH (80 wei)\nKnown as:     router\n"
@@ -323,7 +323,7 @@ fn approvers_read_the_function_and_each_value() {
 
 #[test]
 fn only_an_approved_call_gets_an_allowance() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_contracts();
     assert_eq!(next_allowance_transfer(&ledger, CALL, GRANT), Err(ErrorCode::TransferState));
     ledger.execute(request(&ledger, CALL, swap(CALL, 400))).unwrap();
     assert_eq!(next_allowance_transfer(&ledger, CALL, GRANT), Err(ErrorCode::SignerQuorum));
@@ -359,7 +359,7 @@ fn the_server_cannot_change_a_grant() {
 }
 
 #[test]
-fn a_grant_is_signed_only_while_its_call_stands() {
+fn a_grant_is_signed_only_while_its_call_is_authorized() {
     let mut ledger = approved_swap();
     request_internal_transfer(&mut ledger, GRANT);
     ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
@@ -402,7 +402,7 @@ fn a_revoked_allowance_is_not_granted_again() {
 }
 
 #[test]
-fn no_frozen_contract_stops_a_revocation() {
+fn freezing_a_contract_does_not_block_a_revocation() {
     for at in [ROUTER, tokens::CONTRACT] {
         let mut ledger = granted();
         ledger.execute(freeze_contract(at)).unwrap();
@@ -430,7 +430,7 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
 /// Once the grant exists, the contract can take the tokens without the call, so canceling the call
 /// doesn't free the limit.
 #[test]
-fn a_call_that_had_an_allowance_stays_in_the_limits() {
+fn a_canceled_call_with_an_allowance_still_counts_towards_limits() {
     for (mut ledger, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")]
     {
         ledger.execute(cancel_call()).unwrap();
@@ -440,10 +440,10 @@ fn a_call_that_had_an_allowance_stays_in_the_limits() {
 }
 
 #[test]
-fn an_allowance_is_remembered_until_it_is_revoked() {
+fn an_allowance_is_retained_until_it_is_revoked() {
     let mut ledger = granted();
     ledger.execute(cancel_call()).unwrap();
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(CALL)));
     request_internal_transfer(&mut ledger, REVOCATION);
     sign_attempt(&mut ledger, REVOCATION);
@@ -453,12 +453,12 @@ fn an_allowance_is_remembered_until_it_is_revoked() {
 }
 
 #[test]
-fn a_revoked_allowance_is_forgotten_with_its_call() {
+fn a_revoked_allowance_is_pruned_with_its_call() {
     let mut ledger = called();
     for n in [CALL, GRANT, REVOCATION] {
         ledger.execute(Command::FinalizeTransfer { transfer: transfer(n) }).unwrap();
     }
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(ledger.state.allowances.is_empty());
 }
 
@@ -495,7 +495,7 @@ fn a_call_of_a_frozen_contract_can_be_canceled() {
 
 #[test]
 fn users_can_revoke_an_allowance_themselves() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_contracts();
     let admit = |policy: &mut Policy, text: &str| {
         let token =
             policy.destinations.iter_mut().find(|destination| destination.label == label("token"));

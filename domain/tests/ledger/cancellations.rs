@@ -66,14 +66,14 @@ fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
 
 /// Each payment must spend the previous one's change, until the canceled amount has been paid out.
 #[test]
-fn payments_spend_what_a_cancellation_left() {
+fn later_payments_must_spend_the_cancellations_output() {
     let mut ledger = canceled_payment_of(2_500);
-    let mut left = transaction_id(1, 2);
+    let mut required_txid = transaction_id(1, 2);
     for n in 2..=3 {
         ledger.approve_transfer(n, LTC_WALLET, 1_000);
         ledger.refused(spend(&ledger, n, other_deposit()), ErrorCode::Cancellation);
-        pay_from(&mut ledger, n, left);
-        left = transaction_id(n, 1);
+        pay_from(&mut ledger, n, required_txid);
+        required_txid = transaction_id(n, 1);
     }
     // The remaining 500 is within the max fee of 1 000, so any UTXO can be spent now.
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
@@ -81,7 +81,7 @@ fn payments_spend_what_a_cancellation_left() {
 }
 
 #[test]
-fn payments_spend_what_took_the_place_of_a_reverted_one() {
+fn later_payments_must_spend_the_replacement_of_a_reverted_payment() {
     // Payment 2 is reverted by a reorg, then either fee-bumped or canceled. That leaves 1 500 or
     // all 2 500 restricted, which takes one or two more payments of 1 000.
     for (is_canceled, payments) in [(false, 1), (true, 2)] {
@@ -93,7 +93,7 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
         ledger.execute(sign(2, 2)).unwrap();
         ledger.execute(confirm_attempt(2, 1, None, 500, change(2, 1, CHANGE))).unwrap();
         ledger.execute(undo(2)).unwrap();
-        let mut left = if is_canceled {
+        let mut required_txid = if is_canceled {
             propose_and_approve(&mut ledger, 2, cancel_on_chain(2));
             ledger
                 .execute(authorize_return(&ledger, 2, 3, ReturnPurpose::Cancellation, 900))
@@ -108,8 +108,8 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
         for n in 3..3 + payments {
             ledger.approve_transfer(n, LTC_WALLET, 1_000);
             ledger.refused(spend(&ledger, n, other_deposit()), ErrorCode::Cancellation);
-            pay_from(&mut ledger, n, left);
-            left = transaction_id(n, 1);
+            pay_from(&mut ledger, n, required_txid);
+            required_txid = transaction_id(n, 1);
         }
         ledger.approve_transfer(9, LTC_WALLET, 1_000);
         ledger.execute(spend(&ledger, 9, other_deposit())).unwrap();
@@ -119,7 +119,7 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
 /// If another account's payment spends the cancellation's output, the restriction moves to that
 /// payment's change.
 #[test]
-fn change_takes_the_place_of_what_a_cancellation_left() {
+fn change_inherits_the_restriction_of_a_cancellations_output() {
     let mut ledger = canceled_payment_of(1_000);
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
@@ -157,21 +157,21 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();
-    let from_there = |ledger: &TestLedger| {
+    let from_other_wallet = |ledger: &TestLedger| {
         let mut request = ledger.request(2, LTC_WALLET, 1_000);
         let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
         intent.wallet = wallet;
         request
     };
-    ledger.refused(from_there(&ledger), ErrorCode::Cancellation);
+    ledger.refused(from_other_wallet(&ledger), ErrorCode::Cancellation);
     ledger.approve_transfer(3, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 3, transaction_id(1, 2));
-    ledger.execute(from_there(&ledger)).unwrap();
+    ledger.execute(from_other_wallet(&ledger)).unwrap();
 }
 
 /// Otherwise the receiving account could withdraw the refund from any UTXO.
 #[test]
-fn what_a_cancellation_gave_back_cannot_be_booked() {
+fn a_book_transfer_cannot_move_a_cancellations_refund() {
     let mut ledger = canceled_payment_of(1_000);
     book_transfers::allow(&mut ledger, "board");
     // The account has 1 799 200, of which the refunded 1 000 are restricted.
@@ -189,7 +189,7 @@ fn what_a_cancellation_gave_back_cannot_be_booked() {
 /// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a
 /// lie. Its hold therefore can't count towards the restricted amount.
 #[test]
-fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
+fn a_hold_does_not_cover_a_cancellations_refund() {
     let mut ledger = TestLedger::funded();
     book_transfers::allow(&mut ledger, "board");
     for n in [1, 2] {
@@ -210,7 +210,7 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
 /// Observers are independent services that attest on-chain facts, so their attestation removes the
 /// need to trust the server.
 #[test]
-fn what_an_attested_cancellation_gave_back_is_unrestricted() {
+fn the_refund_of_an_attested_cancellation_is_unrestricted() {
     let mut ledger = with_observers(TestLedger::funded());
     book_transfers::allow(&mut ledger, "board");
     ledger.start_signing(1, LTC_WALLET, 1_000);
@@ -228,7 +228,7 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
 }
 
 #[test]
-fn observers_added_later_do_not_vouch_for_a_cancellation() {
+fn adding_observers_later_does_not_lift_the_restriction() {
     let mut ledger = with_observers(canceled_payment_of(1_000));
     book_transfers::allow(&mut ledger, "board");
     book_transfers::refused(

@@ -16,7 +16,7 @@ use uuid::Uuid;
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x90));
 
 /// Proposes a key ceremony, as `PROPOSAL`.
-fn ask(ledger: &TestLedger, plan: CeremonyPlan) -> Command {
+fn request_key(ledger: &TestLedger, plan: CeremonyPlan) -> Command {
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
     Command::RequestKey { proposal: PROPOSAL, plan, cosigners, initiator: INITIATOR, expires_at }
@@ -25,13 +25,13 @@ fn ask(ledger: &TestLedger, plan: CeremonyPlan) -> Command {
 /// A ledger in which the ceremony for `FROST_KEY` is approved but hasn't started.
 pub(crate) fn approved() -> TestLedger {
     let mut ledger = TestLedger::initialized();
-    ledger.execute(ask(&ledger, frost_plan())).unwrap();
+    ledger.execute(request_key(&ledger, frost_plan())).unwrap();
     ledger.approve(PROPOSAL, &[ANN, BEN]);
     ledger
 }
 
 #[test]
-fn a_key_is_made_by_all_its_participants_after_a_quorum() {
+fn a_key_becomes_active_once_all_participants_confirm_it() {
     let mut ledger = approved();
     for n in 1..=3 {
         ledger.execute(round_one(FROST_KEY, signer(n))).unwrap();
@@ -45,40 +45,40 @@ fn a_key_is_made_by_all_its_participants_after_a_quorum() {
 }
 
 #[test]
-fn nothing_of_a_ceremony_happens_before_its_quorum() {
+fn a_ceremony_cannot_start_before_it_is_approved() {
     let mut ledger = TestLedger::initialized();
     ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
-    ledger.execute(ask(&ledger, frost_plan())).unwrap();
+    ledger.execute(request_key(&ledger, frost_plan())).unwrap();
     ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
     ledger.refused(confirmation(FROST_KEY, signer(1)), ErrorCode::KeyState);
-    ledger.refused(ask(&ledger, frost_plan()), ErrorCode::IdTaken);
+    ledger.refused(request_key(&ledger, frost_plan()), ErrorCode::IdTaken);
 }
 
 #[test]
-fn a_ceremony_needs_signers_of_the_governance_config() {
+fn a_ceremony_requires_enrolled_signers() {
     let mut ledger = TestLedger::initialized();
     let mut plan = frost_plan();
     plan.participants[0] = SignerId(Uuid::from_u128(0x3ff));
-    ledger.refused(ask(&ledger, plan), ErrorCode::SignerState);
+    ledger.refused(request_key(&ledger, plan), ErrorCode::SignerState);
 }
 
 #[test]
-fn a_plan_is_one_that_its_protocol_can_carry_out() {
+fn a_plan_must_be_valid_for_its_protocol() {
     let mut ledger = TestLedger::initialized();
     for threshold in [0, 1, 4] {
         ledger.refused(
-            ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }),
+            request_key(&ledger, CeremonyPlan { threshold, ..frost_plan() }),
             ErrorCode::CeremonyPlan,
         );
     }
     let twice = vec![signer(1), signer(1)];
     ledger.refused(
-        ask(&ledger, CeremonyPlan { participants: twice, ..frost_plan() }),
+        request_key(&ledger, CeremonyPlan { participants: twice, ..frost_plan() }),
         ErrorCode::CeremonyPlan,
     );
     let protocol = Protocol::Pkcs11Secp256k1;
     ledger
-        .refused(ask(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
+        .refused(request_key(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn participants_who_disagree_make_no_key() {
 }
 
 #[test]
-fn a_ceremony_that_fails_burns_its_approvals() {
+fn a_failed_ceremony_voids_its_approvals() {
     let mut ledger = approved();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "a signer is gone".to_owned() };
     ledger.execute(fail.clone()).unwrap();
@@ -143,9 +143,9 @@ fn a_ceremony_that_fails_burns_its_approvals() {
 }
 
 #[test]
-fn a_ceremony_that_nobody_approved_yet_is_canceled_not_failed() {
+fn an_unapproved_ceremony_can_be_canceled_but_not_failed() {
     let mut ledger = TestLedger::initialized();
-    ledger.execute(ask(&ledger, frost_plan())).unwrap();
+    ledger.execute(request_key(&ledger, frost_plan())).unwrap();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
     ledger.refused(fail, ErrorCode::KeyState);
     ledger.execute(Command::CancelProposal { proposal: PROPOSAL, user: INITIATOR }).unwrap();
@@ -155,7 +155,7 @@ fn a_ceremony_that_nobody_approved_yet_is_canceled_not_failed() {
 #[test]
 fn a_ceremony_that_is_rejected_or_expires_has_failed() {
     let mut ledger = TestLedger::initialized();
-    ledger.execute(ask(&ledger, frost_plan())).unwrap();
+    ledger.execute(request_key(&ledger, frost_plan())).unwrap();
     let mut late = ledger.clone();
     for who in [ANN, BEN] {
         ledger.execute(ledger.vote(PROPOSAL, who, Vote::Reject)).unwrap();
@@ -202,7 +202,7 @@ fn a_key_signs_for_one_wallet_of_its_family() {
 pub(crate) fn proven() -> TestLedger {
     let mut ledger = TestLedger::initialized();
     let plan = CeremonyPlan { protocol: Protocol::Dkls23Secp256k1, ..frost_plan() };
-    ledger.execute(ask(&ledger, plan)).unwrap();
+    ledger.execute(request_key(&ledger, plan)).unwrap();
     ledger.approve(PROPOSAL, &[ANN, BEN]);
     for round in 1..=3 {
         for n in 1..=3 {
@@ -225,7 +225,7 @@ fn publish(n: u8, round: u16) -> Command {
 }
 
 #[test]
-fn a_key_is_made_in_rounds_and_shows_that_it_can_sign() {
+fn a_key_is_generated_in_rounds_and_then_proven() {
     let mut ledger = proven();
     assert!(ledger.state.keys[&FROST_KEY].active().unwrap().check_proven().is_ok());
     ledger.refused(publish(1, 4), ErrorCode::KeyState);

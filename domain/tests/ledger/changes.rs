@@ -41,7 +41,7 @@ fn proposal_id(n: u128) -> ProposalId {
 }
 
 /// Proposes a key change, as proposal `n`.
-fn ask(ledger: &TestLedger, n: u128, change: KeyChange) -> Command {
+fn request_change(ledger: &TestLedger, n: u128, change: KeyChange) -> Command {
     let expires_at = ledger.in_an_hour();
     Command::RequestKeyChange { proposal: proposal_id(n), change, initiator: INITIATOR, expires_at }
 }
@@ -108,7 +108,7 @@ fn epoch(ledger: &TestLedger) -> u32 {
 
 /// Runs a key change as proposal `n`, from the request to the last confirmation.
 fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
-    ledger.execute(ask(ledger, n, change)).unwrap();
+    ledger.execute(request_change(ledger, n, change)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
     let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
     for round in [1, 2] {
@@ -129,7 +129,7 @@ pub(crate) fn everything() -> TestLedger {
         .unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(quarantine(3)).unwrap();
-    ledger.execute(ask(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
     ledger.approve(proposal_id(2), &[ANN, BEN]);
     let reason = || "signer 2 was restarted".to_owned();
     let helpers = vec![signer(1), signer(2)];
@@ -147,7 +147,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn a_key_stays_the_same_when_its_shares_change_hands() {
+fn refresh_and_reshare_preserve_the_public_key() {
     let mut ledger = TestLedger::with_officers();
     let before = ledger.state.keys[&FROST_KEY].active().unwrap().clone();
     carry_out(&mut ledger, 1, refresh([1, 2]));
@@ -182,20 +182,20 @@ fn a_change_that_would_break_the_key_is_refused() {
         (KeyChange { joining: joins(signer(9), 4), ..refresh([1, 2]) }, ErrorCode::SignerState),
         (KeyChange { key: TOKEN_KEY, ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
     ] {
-        ledger.refused(ask(&ledger, 1, change), code);
+        ledger.refused(request_change(&ledger, 1, change), code);
     }
-    ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 1, refresh([1, 2]))).unwrap();
     // There can be only one change at a time.
-    ledger.refused(ask(&ledger, 2, refresh([1, 2])), ErrorCode::KeyState);
+    ledger.refused(request_change(&ledger, 2, refresh([1, 2])), ErrorCode::KeyState);
     ledger.execute(Command::CancelProposal { proposal: proposal_id(1), user: INITIATOR }).unwrap();
-    ledger.execute(ask(&ledger, 3, refresh([1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 3, refresh([1, 2]))).unwrap();
     assert_eq!(epoch(&ledger), 1);
 }
 
 #[test]
 fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     let mut ledger = TestLedger::with_officers();
-    ledger.execute(ask(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
     // The protocol can't start before the quorum has approved.
     ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 2), ErrorCode::KeyState);
@@ -210,10 +210,10 @@ fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     let other =
         Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(signer(4), 2, 9) };
     ledger.refused(other, ErrorCode::CeremonyDisagreement);
-    let mut stranger = epoch_confirmed(signer(4), 2, 8);
-    stranger.signature = epoch_confirmed(signer(2), 2, 8).signature;
-    let stranger = Command::ConfirmEpoch { key: FROST_KEY, confirmed: stranger };
-    ledger.refused(stranger, ErrorCode::CeremonySignature);
+    let mut forged = epoch_confirmed(signer(4), 2, 8);
+    forged.signature = epoch_confirmed(signer(2), 2, 8).signature;
+    let forged = Command::ConfirmEpoch { key: FROST_KEY, confirmed: forged };
+    ledger.refused(forged, ErrorCode::CeremonySignature);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.authorized(1, 1).unwrap();
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
@@ -226,7 +226,7 @@ fn the_old_shares_sign_until_every_new_participant_has_its_own() {
 #[test]
 fn a_failed_change_leaves_the_key_as_it_was() {
     let mut ledger = TestLedger::with_officers();
-    ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 1, refresh([1, 2]))).unwrap();
     let fail = || Command::FailKeyChange { key: FROST_KEY, reason: "gone".to_owned() };
     ledger.refused(fail(), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -311,9 +311,9 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     let expires_at = ledger.in_an_hour();
     let made = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.refused(made, ErrorCode::SignerQuarantined);
-    ledger.refused(ask(&ledger, 1, refresh([1, 2])), ErrorCode::SignerQuarantined);
+    ledger.refused(request_change(&ledger, 1, refresh([1, 2])), ErrorCode::SignerQuarantined);
     // The other participants can reshare without the quarantined one.
-    ledger.execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(quarantine(2)).unwrap();
     ledger.refused(published(signer(2), 2, 1), ErrorCode::SignerQuarantined);
@@ -333,14 +333,14 @@ fn the_policy_can_require_a_rotation_if_a_participant_is_quarantined() {
         ledger.execute(Command::Initialize(initialized(governance, &initial_approvers))).unwrap();
         let ledger = ledger.create_wallets();
         // Without a quarantine, resharing works as usual.
-        ledger.clone().execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
+        ledger.clone().execute(request_change(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
         // A retry is checked like a request, even if the quorum approved before the quarantine.
         let mut approved = ledger.clone();
-        approved.execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
+        approved.execute(request_change(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
         approved.approve(proposal_id(1), &[ANN, BEN]);
         let helpers = vec![signer(1), signer(2)];
         let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: "lost".to_owned() };
-        let request = ask(&ledger, 1, drop_one(3, [1, 2]));
+        let request = request_change(&ledger, 1, drop_one(3, [1, 2]));
         for (mut ledger, command) in [(ledger, request), (approved, retry)] {
             ledger.execute(quarantine(3)).unwrap();
             if refused {
@@ -367,7 +367,7 @@ fn only_a_quorum_releases_a_signer() {
 }
 
 #[test]
-fn a_quorum_enrolls_and_retires_signers_which_are_witnesses_too() {
+fn enrolling_and_retiring_signers_also_updates_the_witnesses() {
     let mut ledger = TestLedger::with_officers();
     let witnesses = |ledger: &TestLedger| ledger.state.governance.in_force().unwrap().witnesses();
     let before = witnesses(&ledger);
@@ -401,9 +401,9 @@ fn a_quorum_enrolls_and_retires_signers_which_are_witnesses_too() {
 /// Bounds the work that a compromised server can cause: every signer stores all published packages,
 /// and looks for the shares of every try.
 #[test]
-fn a_change_has_limited_rounds_and_tries() {
+fn a_change_has_limited_rounds_and_retries() {
     let mut ledger = TestLedger::with_officers();
-    ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 1, refresh([1, 2]))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let change = |ledger: &TestLedger| {
         let active = ledger.state.keys[&FROST_KEY].existing().unwrap();
@@ -452,7 +452,7 @@ fn no_command_of_a_change_of_shares_can_be_altered() {
 }
 
 #[test]
-fn approvers_read_who_holds_the_key_before_and_after() {
+fn approval_messages_show_the_participants_before_and_after() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(quarantine(3)).unwrap();
     ledger
@@ -460,7 +460,7 @@ fn approvers_read_who_holds_the_key_before_and_after() {
         .unwrap();
     let enroll = ledger.approval_message(proposal_id(1), ANN, approval_message::Vote::Approve);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.execute(ask(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
+    ledger.execute(request_change(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
     let change = ledger.approval_message(proposal_id(2), ANN, approval_message::Vote::Approve);
     ledger.execute(propose(&ledger, 3, ReleaseSigner { signer: signer(3) }.into())).unwrap();
     let release = ledger.approval_message(proposal_id(3), ANN, approval_message::Vote::Approve);

@@ -13,7 +13,7 @@ use crate::{
     ledger::*,
     names::*,
     policy,
-    screenings::{SERVER, ask_by_compliance, book_with_compliance_server},
+    screenings::{SERVER, ask_by_compliance, ledger_with_compliance_server},
 };
 use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
@@ -35,8 +35,8 @@ const DAY_S: u64 = 86_400;
 
 /// A ledger with two client classes and no active client. The compliance server may admit clients
 /// for up to a day.
-fn book_with_client_classes() -> TestLedger {
-    let mut ledger = book_with_compliance_server();
+fn ledger_with_client_classes() -> TestLedger {
+    let mut ledger = ledger_with_compliance_server();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [].into(), max_age_s: DAY_S, names_at: 92 };
@@ -80,7 +80,7 @@ fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
 }
 
 /// Proposes this status for `CLIENT`, as proposal `n`.
-fn ask(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
+fn propose_status(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
     let subject =
         SetClientStatus { clients: [CLIENT].into(), status, record: Digest([7; 32]) }.into();
     ledger.execute(ask_by_compliance(ledger, n, subject)).unwrap();
@@ -88,13 +88,13 @@ fn ask(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
 
 /// Sets `CLIENT`'s status through proposal `n`, approved by the compliance quorum.
 fn set(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
-    ask(ledger, n, status);
+    propose_status(ledger, n, status);
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
 /// A log in which the compliance quorum has admitted the client as `professional`.
 pub(crate) fn admitted() -> TestLedger {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     let review_by = ledger.now.plus_seconds(100 * DAY_S);
     set(&mut ledger, 1, active("professional", review_by));
     ledger
@@ -111,7 +111,7 @@ pub(crate) fn lowered() -> TestLedger {
 #[test]
 fn a_book_transfer_needs_active_clients_on_both_sides() {
     use crate::book_transfers::{self, BUYER, BUYER_LTC, between, sale};
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     book_transfers::allow(&mut ledger, "treasury");
     let set_buyer = |ledger: &mut TestLedger, n, status| {
         let subject = SetClientStatus { clients: [BUYER].into(), status, record: Digest([7; 32]) };
@@ -137,7 +137,7 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
 
 #[test]
 fn a_client_is_paid_out_only_while_active() {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::ClientInactive);
     let review_by = ledger.now.plus_seconds(DAY_S);
     set(&mut ledger, 1, active("basic", review_by));
@@ -151,7 +151,7 @@ fn a_client_is_paid_out_only_while_active() {
 
 #[test]
 fn after_the_review_date_no_transfer_can_be_requested() {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     let review_by = ledger.now.plus_seconds(60);
     set(&mut ledger, 1, active("basic", review_by));
     ledger.start_signing(1, LTC_WALLET, 1_000);
@@ -164,7 +164,7 @@ fn after_the_review_date_no_transfer_can_be_requested() {
 /// The compliance server pages through closed clients to find data to erase, instead of scanning
 /// all of them at once.
 #[test]
-fn clients_who_left_are_read_one_after_the_other() {
+fn closed_clients_are_paginated_in_order_of_closure() {
     let mut clients = Clients::default();
     let at = |seconds| Timestamp::EPOCH.plus_seconds(seconds);
     let [last, first, second, third] = [(1, 30), (2, 10), (3, 20), (4, 20)]
@@ -197,8 +197,8 @@ fn one_officer_can_only_make_a_status_stricter() {
 }
 
 #[test]
-fn compliance_only_gives_new_clients_the_lowest_class() {
-    let mut ledger = book_with_client_classes();
+fn the_compliance_server_only_admits_new_clients_to_the_lowest_class() {
+    let mut ledger = ledger_with_client_classes();
     let review_by = ledger.now.plus_seconds(DAY_S);
     let too_late = review_by.plus_seconds(1);
     for wrong in [active("professional", review_by), active("basic", too_late)] {
@@ -213,7 +213,7 @@ fn compliance_only_gives_new_clients_the_lowest_class() {
 
 #[test]
 fn a_rule_can_apply_to_a_class_of_clients() {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
@@ -237,7 +237,7 @@ fn a_rule_can_apply_to_a_class_of_clients() {
 /// relax the policy.
 #[test]
 fn a_lower_class_of_clients_never_allows_more() {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     let of_class = |name: &str, effect| {
         let scope = Scope { classes: [label(name)].into(), ..Scope::default() };
         PolicyRule { id: label("of-a-class"), scope, effect }
@@ -269,7 +269,7 @@ fn a_lower_class_of_clients_never_allows_more() {
 /// A client can get a deposit address before the compliance server has admitted it.
 #[test]
 fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
-    let mut ledger = book_with_client_classes();
+    let mut ledger = ledger_with_client_classes();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
@@ -286,8 +286,8 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
 /// Screening vendors add risk levels over time, so an unknown level or service goes to manual
 /// review.
 #[test]
-fn users_review_a_response_that_the_policy_does_not_name() {
-    let mut rules = standing_policy(&book_with_client_classes()).compliance.unwrap();
+fn an_unknown_screening_level_requires_manual_review() {
+    let mut rules = standing_policy(&ledger_with_client_classes()).compliance.unwrap();
     let levels =
         [(label("low"), ScreeningOutcome::Clear), (label("severe"), ScreeningOutcome::Refuse)];
     rules.services = [(label("trm"), levels.into())].into();
@@ -303,10 +303,10 @@ fn users_review_a_response_that_the_policy_does_not_name() {
 }
 
 #[test]
-fn officers_sign_which_clients_get_which_status() {
-    let mut ledger = book_with_client_classes();
+fn the_approval_message_lists_a_bounded_set_of_clients_and_their_status() {
+    let mut ledger = ledger_with_client_classes();
     let review_by = ledger.now.plus_seconds(DAY_S);
-    ask(&mut ledger, 1, active("basic", review_by));
+    propose_status(&mut ledger, 1, active("basic", review_by));
     same_text(
         "approve-set-client-status.v1.txt",
         &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),

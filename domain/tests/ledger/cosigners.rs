@@ -37,7 +37,7 @@ fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
 
 /// A ledger with a multisig key of these signers and `cosigners` external ones, before any proof of
 /// possession.
-fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {
+fn with_unproven_key(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let mut ledger = TestLedger::initialized();
     ledger.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
     ledger
@@ -45,7 +45,7 @@ fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {
 
 /// A ledger with a proven multisig key, whose wallet holds two deposits of 600 000.
 fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
-    let mut ledger = made(signers, cosigners);
+    let mut ledger = with_unproven_key(signers, cosigners);
     ledger.prove_multisig(MULTISIG);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
@@ -132,7 +132,7 @@ fn superseded() -> TestLedger {
 
 /// A log in which the superseded first attempt was found on the network. Also used for the golden
 /// files.
-pub(crate) fn sent_besides() -> TestLedger {
+pub(crate) fn superseded_attempt_found() -> TestLedger {
     let mut ledger = superseded();
     ledger.execute(find(1)).unwrap();
     ledger
@@ -140,7 +140,7 @@ pub(crate) fn sent_besides() -> TestLedger {
 
 #[test]
 fn an_earlier_attempt_that_others_completed_can_confirm() {
-    let mut ledger = sent_besides();
+    let mut ledger = superseded_attempt_found();
     let transfer_state = &ledger.state.transfers[&transfer(1)];
     assert!(matches!(transfer_state, Transfer::Signing(_)), "the second is still being signed");
     assert_eq!(ledger.execute(find(1)), Ok(vec![]), "the command is idempotent");
@@ -170,7 +170,7 @@ fn others_can_complete_an_attempt_after_the_next_one_was_signed() {
 /// On some networks, such as Bitcoin Cash, the txid depends on the signatures, so the network's
 /// version replaces ours.
 #[test]
-fn an_attempt_takes_the_signatures_that_the_network_has() {
+fn an_attempt_adopts_the_signatures_seen_on_the_network() {
     let mut ledger = superseded();
     ledger.execute(signed(1, 2)).unwrap();
     ledger.execute(find(2)).unwrap();
@@ -257,11 +257,11 @@ fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
 
 /// The named signers and the external cosigners together must be able to reach the threshold.
 #[test]
-fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
+fn an_attempt_names_enough_signers_to_reach_the_threshold() {
     let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    let strange: [&[SignerId]; 3] = [&[], &[signer(3)], &[signer(1), signer(1)]];
-    for signers in strange {
+    let invalid: [&[SignerId]; 3] = [&[], &[signer(3)], &[signer(1), signer(1)]];
+    for signers in invalid {
         ledger.refused(attempt(&ledger, 1, signers), ErrorCode::AttemptState);
     }
     // One signer, and the outside cosigner.
@@ -331,23 +331,23 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
     assert!(unproven.execute(prove(fresh())).is_err(), "the key doesn't exist yet");
     assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "only the first proof counts");
-    let mut half = made(&[signer(1), signer(2)], 1);
+    let mut partly_proven = with_unproven_key(&[signer(1), signer(2)], 1);
     for wrong in [
         CosignerProven { place: 0, ..fresh() },
         CosignerProven { place: 4, ..fresh() },
         CosignerProven { epoch: 2, ..fresh() },
         CosignerProven { signature: Bytes(vec![7; 63]), ..fresh() },
     ] {
-        assert!(half.execute(prove(wrong)).is_err());
+        assert!(partly_proven.execute(prove(wrong)).is_err());
     }
-    half.execute(prove(fresh())).unwrap();
-    assert_eq!(half.execute(prove(fresh())), Ok(vec![]));
+    partly_proven.execute(prove(fresh())).unwrap();
+    assert_eq!(partly_proven.execute(prove(fresh())), Ok(vec![]));
     // One proof is not enough for a wallet.
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     let create =
         Command::CreateWallet { wallet: LTC_WALLET, network, key: MULTISIG, tier, user: INITIATOR };
-    half.refused(create, ErrorCode::KeyUnproven);
+    partly_proven.refused(create, ErrorCode::KeyUnproven);
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
 }
 
 #[test]
-fn ids_are_taken_once() {
+fn account_and_wallet_ids_cannot_be_reused() {
     let mut ledger = TestLedger::with_wallets();
     let account = LTC_ACCOUNT;
     let client = CLIENT;
@@ -52,7 +52,7 @@ fn ids_are_taken_once() {
 }
 
 #[test]
-fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
+fn requesting_a_clients_name_requires_a_supervisory_role_and_a_reason() {
     let mut ledger = TestLedger::with_wallets();
     ledger.refused(name_requested(INITIATOR, LTC_ACCOUNT, "case 7"), ErrorCode::RoleMissing);
     ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), ErrorCode::ReasonMissing);
@@ -93,7 +93,7 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
 
 /// Deriving the same address again is idempotent, but a second address is refused.
 #[test]
-fn a_key_that_cannot_derive_has_one_address() {
+fn a_key_without_child_derivation_has_one_address() {
     let mut ledger = TestLedger::with_wallets();
     let again = derive(ETH_WALLET, eth_address(), Branch::Deposit, 0);
     assert_eq!(ledger.execute(again), Ok(vec![]));
@@ -102,7 +102,7 @@ fn a_key_that_cannot_derive_has_one_address() {
 }
 
 #[test]
-fn a_deposit_is_credited_at_its_confirmations() {
+fn a_deposit_is_credited_once_at_the_required_confirmations() {
     let mut ledger = TestLedger::with_wallets();
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let credit = |confirmations| Command::CreditDeposit { deposit, confirmations };
@@ -117,7 +117,7 @@ fn a_deposit_is_credited_at_its_confirmations() {
 }
 
 #[test]
-fn a_deposit_must_match_its_place_and_address() {
+fn a_deposit_needs_a_matching_id_and_address_and_a_nonzero_amount() {
     let mut ledger = TestLedger::with_wallets();
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let see = |deposit, seen| Command::SeeDeposit { deposit, seen };
@@ -149,7 +149,7 @@ fn a_deposit_reverted_before_it_is_confirmed_changes_no_balance() {
 
 /// The deposit is credited again if its transaction confirms again after the reorg.
 #[test]
-fn a_confirmed_deposit_that_is_reverted_is_taken_back() {
+fn reverting_a_credited_deposit_debits_the_account() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -176,7 +176,7 @@ fn a_spent_deposit_that_is_reverted_leaves_an_overdraft() {
 }
 
 #[test]
-fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
+fn a_reverted_utxo_is_not_released_when_its_transfer_fails() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
@@ -191,7 +191,7 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
 /// On an account-based network, a reverted deposit that was already spent (3 000 plus a fee of 400)
 /// is tracked as `missing` until the deposit confirms again.
 #[test]
-fn a_lost_balance_is_missing_until_it_returns() {
+fn a_spent_and_reverted_balance_is_missing_until_it_confirms_again() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(ETH_WALLET, 1, 5_000);
     ledger.start_signing(1, ETH_WALLET, 3_000);
@@ -214,7 +214,7 @@ fn a_lost_balance_is_missing_until_it_returns() {
 /// Finalization has no command: the confirmations reported for a later deposit imply the depth of
 /// earlier ones. A finalized deposit can't be reverted.
 #[test]
-fn a_deposit_is_finalized_once_a_later_one_shows_how_deep_it_is() {
+fn a_deposit_is_finalized_when_a_later_one_implies_enough_depth() {
     let mut ledger = TestLedger::with_wallets();
     let first = ledger.deposit(LTC_WALLET, 1, 5_000);
     let later = seen(LTC_WALLET, 2, 7);
@@ -293,7 +293,7 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
 /// Both are in one UTXO, so making the native asset spendable would also make the unscreened token
 /// spendable.
 #[test]
-fn the_native_asset_waits_until_the_token_beside_it_is_cleared() {
+fn the_native_asset_waits_until_the_token_in_its_utxo_is_cleared() {
     let (TestLedger { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
         let lists = ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 };
         policy.compliance = Some(ComplianceRules {
@@ -318,7 +318,7 @@ fn the_native_asset_waits_until_the_token_beside_it_is_cleared() {
 
 /// Reporting the same connection status twice records nothing.
 #[test]
-fn only_signers_of_the_governance_config_can_be_reached_or_lost() {
+fn connection_status_is_recorded_only_for_enrolled_signers() {
     let mut ledger = TestLedger::initialized();
     let signer = signer(1);
     let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };

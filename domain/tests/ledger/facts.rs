@@ -51,11 +51,11 @@ fn without_a_source_there_are_no_prices() {
 }
 
 #[test]
-fn a_discrepancy_is_explained_by_its_owner_or_an_officer() {
+fn a_discrepancy_is_resolved_by_its_owner_or_a_security_officer() {
     let mut ledger = TestLedger::with_officers();
-    let stranger =
+    let unknown_owner =
         DiscrepancyFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_discrepancy(1, 15) };
-    ledger.refused(Command::FindDiscrepancy(stranger), ErrorCode::RoleMissing);
+    ledger.refused(Command::FindDiscrepancy(unknown_owner), ErrorCode::RoleMissing);
     let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(1, 15) };
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     // The same discrepancy under another ID is not recorded twice.
@@ -78,16 +78,16 @@ fn a_discrepancy_has_the_date_of_its_entry() {
 }
 
 /// Returns the total balance of the client's ETH account.
-fn claimed(ledger: &TestLedger) -> u128 {
+fn eth_balance(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&ETH_ACCOUNT].active().unwrap().total.units()
 }
 
 #[test]
-fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
+fn a_quorum_credits_at_most_the_surplus() {
     let mut ledger = TestLedger::with_officers();
     let report = surplus(&ledger, 1, 5_000);
     let discrepancy = report.discrepancy;
-    let before = claimed(&ledger);
+    let before = eth_balance(&ledger);
     let credit = |amount| CreditDiscrepancy { discrepancy, amount: Amount::new(amount) }.into();
     ledger.refused(propose(&ledger, 1, credit(5_000)), ErrorCode::DiscrepancyState);
     ledger.execute(Command::FindDiscrepancy(report)).unwrap();
@@ -97,9 +97,9 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     ledger.execute(propose(&ledger, 1, credit(4_000))).unwrap();
     ledger.execute(propose(&ledger, 2, credit(5_000))).unwrap();
     ledger.approve(proposal_id(2), &[ANN]);
-    assert_eq!(claimed(&ledger), before);
+    assert_eq!(eth_balance(&ledger), before);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!(claimed(&ledger), before + 4_000);
+    assert_eq!(eth_balance(&ledger), before + 4_000);
     // Crediting closes the discrepancy, so the competing proposal can't credit it again. The next
     // reconciliation reports the remainder.
     ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::DiscrepancyState);
@@ -137,9 +137,9 @@ fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     let mut ledger = stopped_and_released();
     let place = format!("difference {}", DiscrepancyId(Uuid::from_u128(2)));
     let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
-    let before = claimed(&ledger);
+    let before = eth_balance(&ledger);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    assert_eq!(claimed(&ledger), before - 5_000);
+    assert_eq!(eth_balance(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
     let seen = DepositSeen { origin: DepositOrigin::Discrepancy, place, ..usual };
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
@@ -148,7 +148,7 @@ fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
 /// A UTXO wallet has many addresses and clients, and spends each UTXO by its outpoint. A surplus in
 /// its total identifies neither a client nor an outpoint.
 #[test]
-fn a_discrepancy_in_utxos_is_credited_to_nobody() {
+fn a_discrepancy_in_a_utxo_wallet_cannot_be_credited() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(Command::FindDiscrepancy(balance_discrepancy(1, 15))).unwrap();
     let discrepancy = DiscrepancyId(Uuid::from_u128(1));

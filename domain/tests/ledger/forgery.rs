@@ -45,7 +45,7 @@ fn history() -> &'static [RecordedEntry] {
 
 /// Rechains `entries` onto the head of `before`, as the attacker would, and verifies them as a
 /// signer does.
-fn read_on<'a>(
+fn rechain_and_verify<'a>(
     before: &VerifiedState,
     entries: impl IntoIterator<Item = &'a RecordedEntry>,
 ) -> Result<VerifiedState, Violation> {
@@ -129,7 +129,7 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
             let decided = decide(before.state(), command.clone(), recorded.time);
             let Ok(events) = decided else { continue };
             let forged = RecordedEntry { command, events, ..recorded.clone() };
-            let read = read_on(&before, iter::once(&forged).chain(&history[place + 1..]));
+            let read = rechain_and_verify(&before, iter::once(&forged).chain(&history[place + 1..]));
             assert!(read.is_err(), "another {path} passed: {:?}", forged.command);
         }
         before.extend(recorded).unwrap();
@@ -139,7 +139,7 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
 /// The control case: rechaining alone doesn't make verification fail.
 #[test]
 fn the_unchanged_log_is_accepted() {
-    let audited = read_on(&VerifiedState::default(), history()).unwrap();
+    let audited = rechain_and_verify(&VerifiedState::default(), history()).unwrap();
     let now = history().last().unwrap().time;
     assert!(audited.authorized(transfer(5), 1, now).is_ok());
 }
@@ -164,7 +164,7 @@ fn what_users_and_signers_decide_cannot_be_altered() {
 /// An altered command that keeps the original events is accepted only if `decide` produces exactly
 /// those events for it.
 #[test]
-fn a_changed_command_needs_the_events_that_follow_from_it() {
+fn an_altered_command_must_match_its_events() {
     let mut audited = VerifiedState::default();
     for recorded in history() {
         let RecordedEntry { time, command, events, .. } = recorded;
@@ -180,7 +180,7 @@ fn a_changed_command_needs_the_events_that_follow_from_it() {
 
 /// Returns forged variants of `events`, each with one event omitted, duplicated, moved to another
 /// stream or mutated in one field.
-fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
+fn forged_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
     let mut others = Vec::new();
     for (place, (stream, event)) in events.iter().enumerate() {
         let with = |instead: &[(Stream, Event)]| {
@@ -213,7 +213,7 @@ fn the_events_of_a_command_cannot_be_changed() {
     let mut audited = VerifiedState::default();
     for recorded in history() {
         let RecordedEntry { time, command, events, .. } = recorded;
-        for others in other_events(events) {
+        for others in forged_events(events) {
             let forged = entry(audited.head(), *time, command, &others);
             assert!(audited.clone().extend(&forged).is_err(), "{command:?} gave {others:?}");
         }
@@ -226,14 +226,14 @@ fn no_entry_can_be_left_out() {
     let mut before = VerifiedState::default();
     // Skip the last entry: omitting it only truncates the log, leaving no attempt to sign.
     for (place, left_out) in history().iter().enumerate().take(history().len() - 1) {
-        let read = read_on(&before, &history()[place + 1..]);
+        let read = rechain_and_verify(&before, &history()[place + 1..]);
         assert!(read.is_err(), "the log verifies without {:?}", left_out.command);
         before.extend(left_out).unwrap();
     }
 }
 
 #[test]
-fn no_entry_can_be_written_a_second_time() {
+fn no_entry_can_be_replayed() {
     let mut audited = VerifiedState::default();
     for (place, recorded) in history().iter().enumerate() {
         audited.extend(recorded).unwrap();

@@ -23,7 +23,7 @@ fn dated(time: Timestamp) -> Uuid {
 
 /// Advances the clock past the retention period, then appends an unrelated entry to trigger
 /// pruning.
-pub(crate) fn forget(ledger: &mut TestLedger) {
+pub(crate) fn wait_until_pruned(ledger: &mut TestLedger) {
     ledger.wait(REMEMBERED_S + 3_600);
     ledger.execute(reach(ledger, 1)).unwrap();
 }
@@ -99,7 +99,7 @@ fn memory_does_not_grow_with_the_number_of_payments() {
 }
 
 #[test]
-fn ids_of_forgotten_payments_and_proposals_are_refused() {
+fn ids_of_pruned_transfers_and_proposals_are_refused() {
     let mut ledger = TestLedger::funded();
     let old = dated(ledger.now);
     let older = dated(Timestamp::from_micros(ledger.now.micros() - 1_000));
@@ -107,7 +107,7 @@ fn ids_of_forgotten_payments_and_proposals_are_refused() {
     ledger.execute(Command::CancelProposal { proposal: ProposalId(old), user: INITIATOR }).unwrap();
     ledger.wait(3_600);
     ledger.refused(request(&ledger, old, old), ErrorCode::IdTaken);
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(ledger.state.transfers.is_empty() && ledger.state.proposals.is_empty());
     assert!(ledger.state.has_ended(TransferId(old)));
     let new = dated(ledger.now);
@@ -136,20 +136,20 @@ fn ids_from_the_future_are_refused() {
 /// Otherwise an attacker who briefly controls the server could block a network's deposits
 /// permanently.
 #[test]
-fn an_invented_height_does_not_make_later_deposits_too_old() {
+fn a_fabricated_height_does_not_block_later_deposits() {
     let mut ledger = TestLedger::funded();
     let invented = 1 << 40;
     deposit(&mut ledger, invented);
     // This deposit finalizes the previous one.
     deposit(&mut ledger, invented + 1_000);
     for height in [2_000, 3_000] {
-        forget(&mut ledger);
+        wait_until_pruned(&mut ledger);
         deposit(&mut ledger, height);
     }
 }
 
 #[test]
-fn a_forgotten_deposit_is_not_credited_again() {
+fn a_pruned_deposit_is_not_credited_again() {
     let mut ledger = TestLedger::funded();
     // This deposit finalizes the fixture's deposits, in blocks 1 to 3.
     deposit(&mut ledger, 1_000);
@@ -157,7 +157,7 @@ fn a_forgotten_deposit_is_not_credited_again() {
         let (deposit, seen) = seen(ETH_WALLET, n, 600_000);
         Command::SeeDeposit { deposit, seen }
     };
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(ledger.execute(see(3)).unwrap().is_empty(), "rescanning the block is idempotent");
     deposit(&mut ledger, 2_000);
     ledger.refused(see(1), ErrorCode::DepositState);
@@ -180,7 +180,7 @@ fn a_forgotten_deposit_is_not_credited_again() {
 fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
     let mut ledger = TestLedger::funded();
     deposit(&mut ledger, 1_000);
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     deposit(&mut ledger, 2_000);
     let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
     let recent = DepositSeen { block: BlockRef { height: 2_001, ..block(1) }, ..real.clone() };

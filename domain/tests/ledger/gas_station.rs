@@ -7,7 +7,7 @@
 
 use crate::{
     commands::*,
-    forgetting::forget,
+    forgetting::wait_until_pruned,
     ledger::*,
     names::*,
     observers::{FIRST, SECOND, agree, with_observers},
@@ -32,19 +32,19 @@ use uuid::Uuid;
 const WALLET: WalletId = WalletId(Uuid::from_u128(0xe01));
 const KEY: KeyId = KeyId(Uuid::from_u128(0xe11));
 /// The derivation path of the client's deposit address.
-const CLIENT_AT: AddressPath = AddressPath::deposit(1);
+const CLIENT_PATH: AddressPath = AddressPath::deposit(1);
 
-fn own() -> Address {
+fn omnibus_address() -> Address {
     address("0xOwn")
 }
 
-fn clients() -> Address {
+fn client_address() -> Address {
     address("0xClients")
 }
 
 /// Builds a ledger in which [`WALLET`] has an omnibus address, holding 100 000 of the gas account,
 /// and one client address. The policy limits fees to 1 000 per internal transfer and 2 000 per day.
-fn ready() -> TestLedger {
+fn ledger_with_gas_station() -> TestLedger {
     let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
     ledger.make_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
@@ -55,7 +55,7 @@ fn ready() -> TestLedger {
         .unwrap();
     tokens::admit(&mut ledger, "board");
     for (address, path, account) in
-        [(own(), AddressPath::OMNIBUS, tokens::GAS), (clients(), CLIENT_AT, ETH_ACCOUNT)]
+        [(omnibus_address(), AddressPath::OMNIBUS, tokens::GAS), (client_address(), CLIENT_PATH, ETH_ACCOUNT)]
     {
         let derived = AddressDerived { address, path, account: Some(account) };
         ledger.execute(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
@@ -73,7 +73,7 @@ fn receive(
     asset: Asset,
     amount: u128,
 ) -> DepositId {
-    let address = if account == tokens::GAS { own() } else { clients() };
+    let address = if account == tokens::GAS { omnibus_address() } else { client_address() };
     let (deposit, usual) = seen(ETH_WALLET, n, amount);
     let seen = DepositSeen { wallet: WALLET, address, account, asset, ..usual };
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -112,7 +112,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         asset,
         amount: Amount::new(amount),
         subtract_fee: asset == ETH,
-        destination: own(),
+        destination: omnibus_address(),
         request: None,
         call: None,
         to_contract: false,
@@ -121,7 +121,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         max_fee: Amount::new(max_fee),
     };
     let internal = InternalTransfer {
-        from: CLIENT_AT,
+        from: CLIENT_PATH,
         to: WALLET,
         rotation: None,
         utxos: Vec::new(),
@@ -133,7 +133,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
 /// Builds a gas top-up from the omnibus address to the client's address.
 fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
-    (gas.intent.subtract_fee, gas.intent.destination) = (false, clients());
+    (gas.intent.subtract_fee, gas.intent.destination) = (false, client_address());
     gas.internal.from = AddressPath::OMNIBUS;
     gas
 }
@@ -174,8 +174,8 @@ fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
 }
 
 #[test]
-fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
-    let mut ledger = ready();
+fn a_deposit_is_credited_immediately_but_spendable_only_after_its_sweep() {
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 50_000);
     assert_eq!(total(&ledger, ETH_ACCOUNT), 50_000);
     let free = |ledger: &TestLedger| {
@@ -185,7 +185,7 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, sweep);
     assert_eq!(free(&ledger), 149_500);
-    assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
+    assert!(at(&ledger, CLIENT_PATH).balance_in(ETH).amount.is_zero());
     // Only the gas account is charged. The ledger balances without a posting for the swept amount.
     assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
@@ -193,8 +193,8 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
 /// The top-up's ID is derived from the deposit's, so it can't be repeated. The sweep then spends
 /// the gas.
 #[test]
-fn a_token_gets_gas_once_for_each_deposit() {
-    let mut ledger = ready();
+fn each_token_deposit_gets_one_gas_top_up() {
+    let mut ledger = ledger_with_gas_station();
     let deposit = usdc(&mut ledger, 2, 1_000);
     let first = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);
     for wrong in [
@@ -208,7 +208,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
         ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::InternalTransfer);
     }
     carry_out(&mut ledger, 1, first.clone());
-    assert_eq!(at(&ledger, CLIENT_AT).balance_in(ETH).free(), Amount::new(500));
+    assert_eq!(at(&ledger, CLIENT_PATH).balance_in(ETH).free(), Amount::new(500));
     ledger.refused(Command::RequestInternalTransfer(first), ErrorCode::InternalTransfer);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
@@ -216,7 +216,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
         at(&ledger, AddressPath::OMNIBUS).balance_in(tokens::usdc()).free(),
         Amount::new(1_000)
     );
-    assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
+    assert!(at(&ledger, CLIENT_PATH).balance_in(ETH).amount.is_zero());
     assert_eq!(total(&ledger, tokens::GAS), 99_000);
     // The next deposit gets its own top-up, a day later because today's budget is exhausted.
     ledger.wait(86_400);
@@ -233,8 +233,8 @@ fn a_token_gets_gas_once_for_each_deposit() {
 /// On chain, a top-up looks like a deposit to the client's address. Accepting it as one would
 /// credit the client with the institution's funds.
 #[test]
-fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
-    let mut ledger = ready();
+fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
+    let mut ledger = ledger_with_gas_station();
     let token = usdc(&mut ledger, 2, 1_000);
     let requested = gas(TransferId::for_gas(token, ledger.now), 500, 500);
     let transfer = requested.intent.transfer;
@@ -246,14 +246,14 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     let deposit = DepositId::derive(ETH.network(), place.as_str());
     let seen = DepositSeen {
         wallet: WALLET,
-        address: clients(),
+        address: client_address(),
         account: ETH_ACCOUNT,
         place: place.to_string(),
         ..usual
     };
     let see = Command::SeeDeposit { deposit, seen };
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
     // A deposit in a higher block lets the state drop the top-up's txid. From then on, the report
     // is refused because its block is too old.
@@ -265,8 +265,8 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
 /// Otherwise a compromised server could fabricate deposits and scatter the wallet's funds across
 /// client addresses. Each top-up here counts 1 000: its amount plus its max fee.
 #[test]
-fn gas_for_clients_addresses_counts_towards_the_days_budget() {
-    let mut ledger = ready();
+fn gas_top_up_amounts_count_towards_the_daily_budget() {
+    let mut ledger = ledger_with_gas_station();
     for n in 2..=3 {
         let deposit = usdc(&mut ledger, n, 1_000);
         ledger
@@ -283,8 +283,8 @@ fn gas_for_clients_addresses_counts_towards_the_days_budget() {
 }
 
 #[test]
-fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
-    let mut ledger = ready();
+fn deposits_too_small_to_justify_a_fee_are_not_swept() {
+    let mut ledger = ledger_with_gas_station();
     let deposit = usdc(&mut ledger, 2, 99);
     coins(&mut ledger, 3, 20_999);
     for worthless in [
@@ -297,8 +297,8 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
 }
 
 #[test]
-fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
-    let mut ledger = ready();
+fn the_policy_limits_fees_per_internal_transfer_and_per_day() {
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 90_000);
     let collect =
         |n, max_fee| Command::RequestInternalTransfer(requested(transfer(n), ETH, 30_000, max_fee));
@@ -318,7 +318,7 @@ fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
 /// the daily budget. Automated attack generation found this; see `docs/audit/attack.md`.
 #[test]
 fn a_false_reorg_does_not_renew_the_budget() {
-    let mut ledger = ready();
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
     // Each sweep reserves 1 000 but is charged only its authorized fee of 500, so three fit into
@@ -342,7 +342,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
 
 #[test]
 fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
-    let mut ledger = ready();
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 50_000);
     let right = requested(transfer(1), ETH, 50_000, 1_000);
     let intent = |change: &dyn Fn(&mut Intent)| {
@@ -358,7 +358,7 @@ fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
     for wrong in [
         intent(&|intent| intent.destination = address("0xExchange")),
         intent(&|intent| intent.destination = eth_address()),
-        intent(&|intent| intent.destination = clients()),
+        intent(&|intent| intent.destination = client_address()),
         intent(&|intent| intent.account = ETH_ACCOUNT),
         intent(&|intent| intent.fee_account = ETH_ACCOUNT),
         intent(&|intent| intent.amount = Amount::new(50_001)),
@@ -373,8 +373,8 @@ fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
 }
 
 #[test]
-fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
-    let mut ledger = ready();
+fn a_stricter_policy_applies_to_unsigned_internal_transfers() {
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
     ledger.execute(Command::RequestInternalTransfer(sweep)).unwrap();
@@ -392,15 +392,15 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
 /// A reorg reverts the deposit and then its sweep. Once both confirm again, the balances are as
 /// before.
 #[test]
-fn a_deposit_and_its_move_can_both_be_reverted() {
-    let mut ledger = ready();
+fn a_deposit_and_its_sweep_can_both_be_reverted() {
+    let mut ledger = ledger_with_gas_station();
     let deposit = coins(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, sweep);
     let balances = |ledger: &TestLedger| {
-        let [own, clients] =
-            [AddressPath::OMNIBUS, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
-        (own.amount.units(), clients.amount.units(), clients.missing.units())
+        let [omnibus_address, client_address] =
+            [AddressPath::OMNIBUS, CLIENT_PATH].map(|path| at(ledger, path).balance_in(ETH));
+        (omnibus_address.amount.units(), client_address.amount.units(), client_address.missing.units())
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -413,7 +413,7 @@ fn a_deposit_and_its_move_can_both_be_reverted() {
 }
 
 #[test]
-fn small_utxos_are_joined_into_one_change_output() {
+fn utxos_are_consolidated_into_one_change_output() {
     let mut ledger = TestLedger::funded();
     let change = address("rltc1qchange");
     let amount = Amount::new(1_800_000);
@@ -433,18 +433,18 @@ fn small_utxos_are_joined_into_one_change_output() {
         utxos: coins,
         allows: None,
     };
-    let joined = InternalRequested { intent, internal };
+    let consolidation = InternalRequested { intent, internal };
     // Consolidation is refused until the policy has a gas station for the network.
-    ledger.refused(Command::RequestInternalTransfer(joined.clone()), ErrorCode::InternalTransfer);
+    ledger.refused(Command::RequestInternalTransfer(consolidation.clone()), ErrorCode::InternalTransfer);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
         policy.gas_station.insert(network, GasStation { account, max_fee, per_day, node: None });
     });
-    let mut to_client = joined.clone();
+    let mut to_client = consolidation.clone();
     to_client.intent.destination = ltc_address();
     ledger.refused(Command::RequestInternalTransfer(to_client), ErrorCode::InternalTransfer);
-    ledger.execute(Command::RequestInternalTransfer(joined)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(consolidation)).unwrap();
     let spends = Spends::Utxos(free(&ledger).into_keys().collect());
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
@@ -473,7 +473,7 @@ fn small_utxos_are_joined_into_one_change_output() {
 /// credit.
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
-    let mut ledger = ready();
+    let mut ledger = ledger_with_gas_station();
     coins(&mut ledger, 2, 50_000);
     let mut ledger = with_observers(ledger);
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));

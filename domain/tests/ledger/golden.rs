@@ -177,7 +177,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         crate::screenings::everything(),
         crate::travel::everything(),
         crate::stuck::attempts_expired(),
-        crate::cosigners::sent_besides(),
+        crate::cosigners::superseded_attempt_found(),
         crate::rotation::everything(),
         crate::changes::everything(),
         crate::backups::drilled(),
@@ -197,7 +197,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
 
 /// Returns an encoded example of each command and event type, by name. The last occurrence in
 /// [`histories`] wins.
-fn everything_that_happens() -> BTreeMap<String, Vec<u8>> {
+fn encoded_examples() -> BTreeMap<String, Vec<u8>> {
     let mut everything = BTreeMap::new();
     for recorded in histories().into_iter().flatten() {
         let command = serde_json::to_vec(&recorded.command).unwrap();
@@ -235,7 +235,7 @@ pub(crate) fn same_text(name: &str, text: &str) {
 
 #[test]
 fn every_command_and_event_is_written_as_in_its_golden_file() {
-    let happened = everything_that_happens();
+    let happened = encoded_examples();
     for name in names() {
         let today = happened.get(&name).unwrap_or_else(|| panic!("no history contains {name}"));
         write_new(&format!("{name}.json"), today);
@@ -255,7 +255,7 @@ fn every_golden_file_can_be_read() {
 }
 
 #[test]
-fn an_unknown_type_says_so() {
+fn an_unknown_event_type_is_reported_as_unknown() {
     for kind in ["transfer.teleported", ""] {
         let error = Event::decode(kind, b"{}").unwrap_err();
         assert_eq!(error, DecodeError::Unknown { kind: kind.to_owned() });
@@ -289,7 +289,7 @@ fn unknown_repeated_or_missing_fields_are_refused() {
 
 /// Every value has exactly one valid encoding, so verifiers decode exactly what was hashed.
 #[test]
-fn no_payload_has_a_second_spelling() {
+fn non_canonical_encodings_are_rejected() {
     // The event type, a fragment of its canonical encoding, and the fragment's replacement.
     let cases: [(&str, &str, &str); 9] = [
         ("account.hold-placed", "\"501000\"", "\"0501000\""),
@@ -326,7 +326,7 @@ fn no_payload_has_a_second_spelling() {
 
 /// A JSON parser would silently keep only one of the two entries.
 #[test]
-fn a_map_that_names_a_key_twice_is_refused() {
+fn a_map_with_a_duplicate_key_is_refused() {
     let text = String::from_utf8(stored("governance.policy-changed")).unwrap();
     let blocks = "\"litecoin-regtest\":3";
     let twice = text.replacen(blocks, &format!("{blocks},{blocks}"), 1);
@@ -336,7 +336,7 @@ fn a_map_that_names_a_key_twice_is_refused() {
 }
 
 #[test]
-fn the_entry_that_begins_an_unknown_protocol_version_is_unreadable() {
+fn an_entry_that_activates_an_unknown_protocol_version_is_unreadable() {
     let text = String::from_utf8(stored("governance.initialized")).unwrap();
     let initialized = text.replacen("\"protocol_version\":1", "\"protocol_version\":99", 1);
     let proposal = "00000000-0000-0000-0000-00000000a001";
@@ -380,7 +380,7 @@ proptest! {
     /// With one byte overwritten, a payload either fails to decode or re-encodes to the same bytes.
     /// Decoding never panics.
     #[test]
-    fn decoding_never_takes_one_spelling_for_another(
+    fn a_mutated_payload_is_rejected_or_round_trips(
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

@@ -74,7 +74,7 @@ fn audit(name: &str, text: &str) {
 }
 
 #[test]
-fn stored_logs_are_decided_as_when_they_were_written() {
+fn stored_logs_still_verify() {
     let logs = stored_logs();
     for (name, text) in &logs {
         audit(name, text);

@@ -127,7 +127,7 @@ fn vote_with(n: u128, approver: UserId, key: Bytes, evidence: VoteEvidence, vote
 }
 
 /// Builds a funded ledger in which an approved policy waits [`DELAY_S`] before it can be enacted.
-fn book_with_policy_delay() -> TestLedger {
+fn ledger_with_policy_delay() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.policy_delay_s = DELAY_S;
     let ledger = TestLedger::new(governance);
@@ -154,7 +154,7 @@ fn active_governance(ledger: &TestLedger) -> &strongroom_domain::governance::Act
 
 /// Builds a log with every kind of governance event, for the golden files.
 pub(crate) fn governed() -> TestLedger {
-    let mut ledger = book_with_policy_delay();
+    let mut ledger = ledger_with_policy_delay();
     change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let policy = next_policy(&ledger);
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
@@ -233,7 +233,7 @@ pub(crate) fn new_log_keys() -> UserChange {
 }
 
 #[test]
-fn new_log_keys_give_the_log_its_next_name() {
+fn rotating_the_log_keys_changes_the_log_origin() {
     let mut ledger = TestLedger::with_officers();
     change(&mut ledger, 1, new_log_keys());
     let verifier = active_governance(&ledger).log_verifier().unwrap();
@@ -263,8 +263,8 @@ fn both_log_keys_must_be_new_and_valid() {
 }
 
 #[test]
-fn log_keys_stay_while_a_proof_of_reserves_is_open() {
-    refused(&crate::reserves::looked_at(), new_log_keys(), ErrorCode::ReservesState);
+fn log_keys_cannot_rotate_while_a_proof_of_reserves_is_open() {
+    refused(&crate::reserves::all_counted(), new_log_keys(), ErrorCode::ReservesState);
 }
 
 fn service_account(roles: &[Role]) -> ServiceAccount {
@@ -316,7 +316,7 @@ fn a_service_account_can_request_but_never_approve() {
 }
 
 #[test]
-fn the_last_administrator_cannot_leave() {
+fn the_last_administrator_cannot_be_removed_or_demoted() {
     let mut ledger = TestLedger::with_officers();
     refused(&ledger, UserChange::Remove { user: ADA }, ErrorCode::LastAdministrator);
     let user = ADA;
@@ -330,7 +330,7 @@ fn the_last_administrator_cannot_leave() {
 }
 
 #[test]
-fn an_administrator_has_no_say_over_funds() {
+fn an_administrator_cannot_hold_a_role_that_controls_funds() {
     let ledger = TestLedger::with_officers();
     for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
         let both = user(EVA, &[Role::Administrator, role], &[]);
@@ -352,8 +352,8 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // The group has four members, but Ann is also an initiator and can't approve her own requests.
     refused(&ledger, change_quorum(&four), ErrorCode::QuorumUnmeetable);
-    let strangers = [Requirement { approvals: 2, group: label("nobody") }];
-    refused(&ledger, change_quorum(&strangers), ErrorCode::QuorumUnmeetable);
+    let empty_group = [Requirement { approvals: 2, group: label("nobody") }];
+    refused(&ledger, change_quorum(&empty_group), ErrorCode::QuorumUnmeetable);
     let single = [Requirement { approvals: 1, group: label("treasury") }];
     refused(&ledger, change_quorum(&single), ErrorCode::QuorumUnmeetable);
     refused(&ledger, change_quorum(&[]), ErrorCode::QuorumUnmeetable);
@@ -407,7 +407,7 @@ fn users_without_the_right_to_propose_are_refused() {
 }
 
 #[test]
-fn passkeys_and_tokens_can_approve_too() {
+fn passkeys_and_p256_keys_can_approve() {
     let mut ledger = TestLedger::with_officers();
     change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let token = ApprovalKey::P256 { key: point(4) };
@@ -435,7 +435,7 @@ fn passkeys_and_tokens_can_approve_too() {
 
 /// Approvals are rechecked against the current users and keys, both at the quorum and by signers.
 #[test]
-fn users_who_leave_do_not_count_any_more() {
+fn approvals_of_removed_users_and_keys_do_not_count() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();
@@ -513,7 +513,7 @@ fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
 }
 
 #[test]
-fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
+fn a_proposal_can_expire_early_once_its_quorum_is_unreachable() {
     let expire = || Command::ExpireProposal { proposal: transfer_proposal(1) };
     // Case 1: only two users can still approve, and one of them is removed below.
     let mut open = TestLedger::with_officers();
@@ -537,7 +537,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
 
 #[test]
 fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
-    let mut ledger = book_with_policy_delay();
+    let mut ledger = ledger_with_policy_delay();
     let enact = Command::EnactPolicy { proposal: proposal_id(1) };
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(without_exchange(&ledger)))).unwrap();
     ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
@@ -563,7 +563,7 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
 /// The policy delay extends the proposal's expiry.
 #[test]
 fn an_approved_policy_does_not_expire_while_it_waits() {
-    let mut ledger = book_with_policy_delay();
+    let mut ledger = ledger_with_policy_delay();
     let subject = Subject::PolicyChange(without_exchange(&ledger));
     let proposal = proposal_id(1);
     let initiator = INITIATOR;
@@ -579,8 +579,8 @@ fn an_approved_policy_does_not_expire_while_it_waits() {
 /// A security officer tightens the policy while two proposals for the same version are pending.
 /// Neither may overwrite the tightened policy.
 #[test]
-fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
-    let mut ledger = book_with_policy_delay();
+fn a_policy_based_on_a_superseded_version_cannot_be_enacted() {
+    let mut ledger = ledger_with_policy_delay();
     let policy = next_policy(&ledger);
     propose_and_approve(&mut ledger, 1, Subject::PolicyChange(policy));
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
@@ -595,8 +595,8 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
 }
 
 #[test]
-fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
-    let mut ledger = book_with_policy_delay();
+fn a_policy_whose_approver_was_removed_cannot_be_enacted() {
+    let mut ledger = ledger_with_policy_delay();
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     ledger.approve(proposal_id(1), &[CAT, DAN]);
     change(&mut ledger, 2, UserChange::Remove { user: DAN });
@@ -625,7 +625,7 @@ fn genesis_policy() -> Policy {
 
 /// Otherwise a smaller quorum could bypass a rule by changing the policy.
 #[test]
-fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
+fn a_rule_cannot_require_more_approvals_than_a_policy_change() {
     let mut ledger = TestLedger::with_officers();
     let mut policy = next_policy(&ledger);
     let require = vec![Requirement { approvals: 3, group: label("treasury") }];
@@ -648,7 +648,7 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
 /// officer.
 #[test]
 fn changes_without_a_quorum_are_refused() {
-    let mut ledger = book_with_policy_delay();
+    let mut ledger = ledger_with_policy_delay();
     let proposal = proposal_id(1);
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
@@ -664,8 +664,8 @@ fn changes_without_a_quorum_are_refused() {
 }
 
 #[test]
-fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
-    let mut ledger = book_with_policy_delay();
+fn an_invalid_proposal_or_a_forged_vote_is_refused() {
+    let mut ledger = ledger_with_policy_delay();
     let proposal = proposal_id(1);
     let expires_at = ledger.now.plus_seconds(86_400 * 365);
     let subject = Subject::PolicyChange(next_policy(&ledger));
@@ -715,7 +715,7 @@ fn a_payment_is_bound_to_its_approval_message() {
 }
 
 #[test]
-fn a_protocol_version_is_never_taken_back() {
+fn the_protocol_version_can_only_increase() {
     let ledger = TestLedger::with_officers();
     refused(
         &ledger,
@@ -732,7 +732,7 @@ fn a_protocol_version_is_never_taken_back() {
 /// A release that doesn't support the version can therefore still be reinstalled while the vote is
 /// open.
 #[test]
-fn an_unknown_protocol_version_can_be_proposed_but_not_begun() {
+fn an_unknown_protocol_version_can_be_proposed_but_not_activated() {
     let mut ledger = TestLedger::with_officers();
     let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
     ledger

@@ -88,7 +88,7 @@ fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &st
 }
 
 #[test]
-fn readers_keep_little_of_what_a_server_can_write_alone() {
+fn state_growth_per_item_is_bounded_without_a_quorum() {
     // The in-memory size of a closed transfer or proposal in its map, excluding the ID.
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
     let mut ledger = TestLedger::with_officers();
@@ -110,8 +110,8 @@ fn readers_keep_little_of_what_a_server_can_write_alone() {
 /// Approvers must see whether an address was ever paid, so the state retains 8 bytes of its hash
 /// (21 in JSON).
 #[test]
-fn a_few_bytes_stay_of_a_withdrawal_to_a_new_address() {
-    let mut ledger = orders::paying_anybody();
+fn a_withdrawal_to_a_new_address_retains_only_a_few_bytes() {
+    let mut ledger = orders::with_wildcard_allowlist();
     // One withdrawal every 12 hours. The first sample is taken after 100 days, once the totals for
     // velocity limits have reached their full size.
     let mut sizes = Vec::new();
@@ -166,7 +166,7 @@ fn a_user_has_at_most_10_open_proposals_for_a_policy() {
 }
 
 #[test]
-fn a_user_has_at_most_1_000_open_proposals_about_other_things() {
+fn a_user_has_at_most_1_000_open_proposals_of_other_kinds() {
     let mut ledger = TestLedger::with_officers();
     let ask = |ledger: &TestLedger, n| {
         // The key request from `KINDS`, without its cancellation.

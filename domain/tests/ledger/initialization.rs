@@ -130,7 +130,7 @@ fn users_need_a_role_for_everything_they_do() {
 /// histories may therefore both be witnessed only if at least the signing threshold of witnesses
 /// equivocate.
 #[test]
-fn two_histories_count_only_if_enough_signers_are_malicious() {
+fn a_fork_is_witnessed_only_if_a_threshold_of_witnesses_equivocate() {
     let governance_with = |signers: usize, outside: usize| {
         let mut governance = governance();
         governance.signers.truncate(signers);
@@ -173,8 +173,8 @@ fn outside_witnesses_alone_cannot_back_a_receipt() {
 }
 
 #[test]
-fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
-    let crowd = changed(|c| {
+fn a_log_needs_witnesses_but_no_more_than_fit_in_a_checkpoint() {
+    let too_many = changed(|c| {
         let outside = |n: u8| OutsideWitness {
             name: format!("w{n}"),
             algorithm: strongroom_domain::governance::WitnessAlgorithm::Ed25519,
@@ -184,17 +184,17 @@ fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
         // unused keys.
         c.witnessing.outside = (10..69).map(outside).collect();
     });
-    refused(crowd, ErrorCode::GovernanceInvalid);
+    refused(too_many, ErrorCode::GovernanceInvalid);
     // Without witnesses, every checkpoint would count as witnessed.
-    let nobody = changed(|c| {
+    let no_witnesses = changed(|c| {
         c.signers.clear();
         c.witnessing.outside.clear();
     });
-    refused(nobody, ErrorCode::GovernanceInvalid);
+    refused(no_witnesses, ErrorCode::GovernanceInvalid);
 }
 
 #[test]
-fn cosignatures_count_for_one_to_sixty_minutes() {
+fn the_max_cosignature_age_is_one_to_sixty_minutes() {
     let for_s = |seconds| changed(move |c| c.witnessing.max_age_s = seconds);
     for seconds in [0, 59, 3_601, u64::MAX] {
         refused(for_s(seconds), ErrorCode::GovernanceInvalid);
@@ -205,7 +205,7 @@ fn cosignatures_count_for_one_to_sixty_minutes() {
 }
 
 #[test]
-fn an_outside_witness_has_a_name_and_a_key_of_its_own() {
+fn an_outside_witness_needs_a_valid_and_unique_name_and_key() {
     let outside = |change: &dyn Fn(&mut Vec<OutsideWitness>)| {
         refused(changed(|c| change(&mut c.witnessing.outside)), ErrorCode::GovernanceInvalid);
     };

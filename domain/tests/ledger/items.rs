@@ -33,7 +33,7 @@ fn ape(number: u32) -> Asset {
 }
 
 /// Builds a funded ledger whose policy admits the collection.
-fn admitting() -> TestLedger {
+fn ledger_with_collection() -> TestLedger {
     let mut ledger = TestLedger::funded();
     admit(&mut ledger, "board");
     ledger
@@ -102,8 +102,8 @@ fn total(ledger: &TestLedger, asset: Asset) -> u128 {
 /// A spammer can mint thousands of items and send them in one transaction. They must not grow the
 /// log or the state.
 #[test]
-fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
-    let mut ledger = admitting();
+fn an_item_is_not_recorded_unless_the_client_has_an_account_for_it() {
+    let mut ledger = ledger_with_collection();
     let before = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
     for number in 0..1_000 {
         ledger.refused(see(9, ape(number)), ErrorCode::AccountState);
@@ -115,8 +115,8 @@ fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
 }
 
 #[test]
-fn nobody_has_an_account_in_a_whole_collection() {
-    let mut ledger = admitting();
+fn an_account_cannot_be_opened_for_a_whole_collection() {
+    let mut ledger = ledger_with_collection();
     let account = AccountId::derive(CLIENT, collection());
     let asset = collection();
     let open = Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR };
@@ -125,7 +125,7 @@ fn nobody_has_an_account_in_a_whole_collection() {
 
 #[test]
 fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_collection();
     for (n, number) in [(9, 7), (10, 8), (11, 9)] {
         receive(&mut ledger, n, ape(number));
     }
@@ -144,8 +144,8 @@ fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
 }
 
 #[test]
-fn approvers_read_which_item_of_which_contract_is_paid() {
-    let mut ledger = admitting();
+fn the_approval_message_shows_the_item_and_its_contract() {
+    let mut ledger = ledger_with_collection();
     receive(&mut ledger, 9, ape(7804));
     ledger.execute(pay(&ledger, 1, ape(7804))).unwrap();
     let text = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);

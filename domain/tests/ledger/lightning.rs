@@ -11,7 +11,7 @@
 use crate::{
     book_transfers,
     commands::*,
-    forgetting::forget,
+    forgetting::wait_until_pruned,
     genesis::*,
     golden::same_text,
     governance::{proposal_id, propose},
@@ -63,7 +63,7 @@ const CHANNEL: &str = "ababababababababababababababababababababababababababababa
 const MAX_BALANCE: u128 = 500_000;
 /// The number of the deposit that [`arrive`] puts at the maximum block height, so that it stays
 /// revertible. Other Lightning deposits are finalized as soon as they are credited.
-const NEVER_CONFIRMED: u8 = 6;
+const NEVER_FINALIZED: u8 = 6;
 
 /// An account's address in a wallet.
 #[derive(Clone, Copy)]
@@ -84,7 +84,7 @@ const PAYER_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: PAYER, address: "payer" };
 
 /// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
-fn unruled() -> TestLedger {
+fn ledger_without_node_policy() -> TestLedger {
     let mut ledger = TestLedger::initialized();
     ledger.make_key(frost_plan(), 0x90);
     let protocol = Protocol::FrostEd25519;
@@ -104,9 +104,9 @@ fn unruled() -> TestLedger {
 
 /// Builds a ledger with an empty node, and a vault that holds 1 000 000 for the house and 300 000
 /// for the client.
-fn book_with_empty_node() -> TestLedger {
-    let mut ledger = unruled();
-    rule_the_node(&mut ledger);
+fn ledger_with_empty_node() -> TestLedger {
+    let mut ledger = ledger_without_node_policy();
+    enact_node_policy(&mut ledger);
     for (index, receiver) in
         [(0, HOUSE_IN_VAULT), (1, PAYER_IN_VAULT), (0, HOUSE_IN_NODE), (1, PAYER_IN_NODE)]
     {
@@ -122,7 +122,7 @@ fn book_with_empty_node() -> TestLedger {
 
 /// Enacts a policy that sets the node's max balance and lets it pay any invoice. Channel fees are
 /// limited to 1 000 per operation and 2 000 per day.
-fn rule_the_node(ledger: &mut TestLedger) {
+fn enact_node_policy(ledger: &mut TestLedger) {
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         for (network, to, name) in [
             (BTC.network(), FUNDING, "own-node"),
@@ -189,7 +189,7 @@ fn arrive(
     let is_refill = receiver.address == HOUSE_IN_NODE.address;
     let place = if is_refill { format!("{}:0", txid(0x81)) } else { usual.place.clone() };
     let mut seen = DepositSeen { wallet, address, account, asset: BTC, place, ..usual };
-    if n == NEVER_CONFIRMED {
+    if n == NEVER_FINALIZED {
         seen.block.height = u64::MAX;
     }
     let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.place);
@@ -244,7 +244,7 @@ fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     InternalRequested { intent, internal }
 }
 
-fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
+fn request_transfer(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
@@ -276,8 +276,8 @@ fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
 /// Extends [`ledger_with_empty_node`] with a refill of 400 000 that is confirmed on chain but not
 /// yet credited to the node.
 fn paid_to_node() -> TestLedger {
-    let mut ledger = book_with_empty_node();
-    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
+    let mut ledger = ledger_with_empty_node();
+    ledger.execute(request_transfer(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     carry_out(&mut ledger, 1, 400_000, Some(899_600));
     ledger
@@ -287,7 +287,7 @@ fn paid_to_node() -> TestLedger {
 fn refilled() -> TestLedger {
     let mut ledger = paid_to_node();
     receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
-    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (999_600, 400_000));
+    assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (999_600, 400_000));
     ledger
 }
 
@@ -296,7 +296,7 @@ pub(crate) fn paid() -> TestLedger {
     let mut ledger = refilled();
     ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
     carry_out(&mut ledger, 2, 300_000, None);
-    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
     carry_out(&mut ledger, 3, 50_000, None);
     ledger
@@ -306,7 +306,7 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-fn node_has(ledger: &TestLedger) -> u128 {
+fn node_balance(ledger: &TestLedger) -> u128 {
     ledger.state.wallets[&NODE].active().unwrap().funds.total(BTC).units()
 }
 
@@ -327,7 +327,7 @@ pub(crate) enum Step {
 
 /// Generates steps over only three deposit and transfer numbers, so that they often interact.
 pub(crate) fn step() -> impl Strategy<Value = Step> {
-    let n = || 4..=NEVER_CONFIRMED;
+    let n = || 4..=NEVER_FINALIZED;
     prop_oneof![
         4 => (n(), 1_u128..200_000, any::<bool>())
             .prop_map(|(n, amount, is_credited)| Step::Arrive(n, amount, is_credited)),
@@ -341,8 +341,8 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 /// Applies `steps`, asserting after each that the node's balance plus the overdrafts left by
 /// reverted deposits is within the max balance.
 pub(crate) fn run(steps: Vec<Step>) {
-    static BOOK: OnceLock<TestLedger> = OnceLock::new();
-    let mut ledger = BOOK.get_or_init(paid).clone();
+    static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+    let mut ledger = LEDGER.get_or_init(paid).clone();
     for step in steps {
         // Many steps are refused. The invariant must hold either way.
         let _ = match step {
@@ -355,7 +355,7 @@ pub(crate) fn run(steps: Vec<Step>) {
                 ledger.execute(Command::RevertDeposit { deposit }).map(drop)
             }
             Step::Withdraw(n, amount) => {
-                ledger.execute(ask(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
+                ledger.execute(request_transfer(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
             }
             Step::RevertWithdrawal => {
                 ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).map(drop)
@@ -364,20 +364,20 @@ pub(crate) fn run(steps: Vec<Step>) {
         };
         check_money(&ledger);
         let overdraft = ledger.state.claimed[&BTC].overdraft.units();
-        assert!(node_has(&ledger) + overdraft <= MAX_BALANCE, "after {step:?}");
+        assert!(node_balance(&ledger) + overdraft <= MAX_BALANCE, "after {step:?}");
     }
 }
 
 #[test]
-fn a_refill_is_our_own_money_and_stays_within_the_max_balance() {
-    let mut ledger = book_with_empty_node();
+fn a_refill_uses_house_funds_and_stays_within_the_max_balance() {
+    let mut ledger = ledger_with_empty_node();
     for (account, amount) in [(HOUSE, MAX_BALANCE + 1), (PAYER, 1_000)] {
-        let refill = ask(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
+        let refill = request_transfer(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
         ledger.refused(refill, ErrorCode::OwnNode);
     }
-    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, MAX_BALANCE))).unwrap();
+    ledger.execute(request_transfer(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, MAX_BALANCE))).unwrap();
     let mut ledger = refilled();
-    let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
+    let refill = |amount| request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
     ledger.refused(too_much, ErrorCode::OwnNode);
@@ -386,17 +386,17 @@ fn a_refill_is_our_own_money_and_stays_within_the_max_balance() {
 
 /// The house balance must cover the node's balance. Otherwise client funds would be in channels.
 #[test]
-fn the_institution_cannot_take_out_what_covers_its_node() {
+fn the_institution_cannot_withdraw_the_funds_that_back_its_node() {
     let mut ledger = refilled();
     // Including the max fee of 1 000, this is 1 more than the house has beyond the node's 400 000.
-    let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
+    let too_much = request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
     ledger.refused(too_much, ErrorCode::OwnNode);
-    ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
-    ledger.execute(ask(&ledger, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
 }
 
 #[test]
-fn the_institution_cannot_book_away_what_covers_its_node() {
+fn a_book_transfer_cannot_move_the_funds_that_back_the_node() {
     let mut ledger = refilled();
     book_transfers::allow(&mut ledger, "board");
     let too_much = book_transfers::between("interest", HOUSE, PAYER, 599_601);
@@ -409,22 +409,22 @@ fn the_institution_cannot_book_away_what_covers_its_node() {
 
 /// Either transfer would be allowed on its own.
 #[test]
-fn two_payments_at_once_count_together() {
+fn concurrent_transfers_count_together_towards_the_node_limits() {
     let mut ledger = refilled();
     for (to, amount) in [(FUNDING, 60_000), (EXCHANGE, 300_000)] {
         let mut ledger = ledger.clone();
-        ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
-        let second = ask(&ledger, 3, pays(3, HOUSE, VAULT, to, amount));
+        ledger.execute(request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
+        let second = request_transfer(&ledger, 3, pays(3, HOUSE, VAULT, to, amount));
         ledger.refused(second, ErrorCode::OwnNode);
     }
-    ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
-    ledger.execute(ask(&ledger, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
+    ledger.execute(request_transfer(&ledger, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
 }
 
 #[test]
-fn a_refill_counts_from_its_request_until_the_node_has_it() {
+fn a_refill_in_flight_counts_towards_the_max_balance() {
     let mut ledger = paid_to_node();
-    let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
+    let refill = |amount| request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
     ledger.refused(too_much, ErrorCode::OwnNode);
@@ -434,7 +434,7 @@ fn a_refill_counts_from_its_request_until_the_node_has_it() {
 /// A compromised server can create a second Lightning wallet without approval. The limits must
 /// still account for the first.
 #[test]
-fn an_empty_wallet_does_not_hide_what_the_node_has() {
+fn an_empty_lightning_wallet_does_not_hide_the_nodes_balance() {
     let mut ledger = refilled();
     let wallet = WalletId(Uuid::from_u128(1));
     let key = KeyId(Uuid::from_u128(0xb8));
@@ -444,15 +444,15 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     let tier = Tier::Hot;
     ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();
     for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
-        let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
+        let too_much = request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
         ledger.refused(too_much, ErrorCode::OwnNode);
     }
 }
 
 /// Refills arrive at that address, so it must belong to the house account that the policy names.
 #[test]
-fn the_nodes_own_address_belongs_to_the_institution() {
-    let mut ledger = unruled();
+fn the_nodes_omnibus_address_belongs_to_the_institution() {
+    let mut ledger = ledger_without_node_policy();
     let first = |account| {
         let address = address("own");
         let path = AddressPath::OMNIBUS;
@@ -461,14 +461,14 @@ fn the_nodes_own_address_belongs_to_the_institution() {
         Command::DeriveAddress { wallet: NODE, derived }
     };
     ledger.refused(first(HOUSE), ErrorCode::OwnNode);
-    rule_the_node(&mut ledger);
+    enact_node_policy(&mut ledger);
     ledger.refused(first(PAYER), ErrorCode::OwnNode);
     ledger.execute(first(HOUSE)).unwrap();
 }
 
 /// A node is emptied by returning its funds, not by a key rotation.
 #[test]
-fn a_node_is_emptied_by_returning_its_money() {
+fn a_lightning_wallet_cannot_be_rotated() {
     let mut ledger = refilled();
     let [max_fee, fee_total] = [1_000, 2_000].map(Amount::new);
     let rotation =
@@ -489,12 +489,12 @@ fn deposits_count_towards_the_max_balance_before_they_are_credited() {
 
 /// Funds beyond the max balance can only be credited by a quorum, as a surplus.
 #[test]
-fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
+fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     let mut ledger = refilled();
     let refusal = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
+    assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
 
     // The gate reports a single balance, at the omnibus address, so the surplus goes to the house.
     let recorded = Amount::new(MAX_BALANCE);
@@ -515,7 +515,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     let credit = CreditDiscrepancy { discrepancy, amount: Amount::new(100_001) }.into();
     ledger.execute(propose(&ledger, 1, credit)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
+    assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(again.code, ErrorCode::DiscrepancyState, "it was credited: {again}");
 }
@@ -531,7 +531,7 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
         assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
     }
     receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
+    assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
 }
 
 /// Otherwise a compromised server could fabricate a deposit, withdraw it on chain, revert it, and
@@ -539,11 +539,11 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
 #[test]
 fn a_spent_deposit_cannot_be_reverted_to_make_room() {
     let mut ledger = refilled();
-    let deposit = arrive(&mut ledger, NEVER_CONFIRMED, PAYER_IN_NODE, 100_000).unwrap();
+    let deposit = arrive(&mut ledger, NEVER_FINALIZED, PAYER_IN_NODE, 100_000).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     // Control: the deposit can be reverted while it is unspent.
     ledger.clone().execute(Command::RevertDeposit { deposit }).unwrap();
-    ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
     ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::OwnNode);
 }
 
@@ -554,13 +554,13 @@ fn a_reverted_withdrawal_stays_within_the_max_balance() {
     let mut ledger = paid();
     let undo = Command::RevertTransfer { transfer: transfer(3) };
     ledger.clone().execute(undo.clone()).unwrap();
-    let room = MAX_BALANCE - node_has(&ledger);
+    let room = MAX_BALANCE - node_balance(&ledger);
     receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
     ledger.refused(undo, ErrorCode::OwnNode);
 }
 
 #[test]
-fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
+fn channels_are_opened_only_with_the_policys_peers() {
     let mut ledger = refilled();
     let right = channel(2, PEER, 100_000);
     for wrong in [
@@ -605,7 +605,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
         ledger.execute(Command::RequestInternalTransfer(channel(n, to, amount))).unwrap();
         carry_out(&mut ledger, n, amount, None);
     }
-    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (998_800, 399_200));
+    assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (998_800, 399_200));
     assert_eq!(total(&ledger, PAYER), 300_000);
     // Each was authorized with a fee of 500, which leaves room for one more max fee of 1 000.
     ledger.execute(Command::RequestInternalTransfer(channel(4, PEER, 1_000))).unwrap();
@@ -620,20 +620,20 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
 fn an_invoice_belongs_to_one_transfer_at_a_time() {
     let mut ledger = refilled();
     let refusal = |ledger: &TestLedger, n| {
-        let again = ask(ledger, n, invoiced(ledger, n, 3_600));
+        let again = request_transfer(ledger, n, invoiced(ledger, n, 3_600));
         let refusal = ledger.clone().execute(again).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::PaymentRequest, "{refusal}");
         refusal.reason
     };
-    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(2), user: INITIATOR })
         .unwrap();
-    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
     carry_out(&mut ledger, 3, 50_000, None);
-    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (249_600, 349_600));
+    assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (249_600, 349_600));
     assert!(refusal(&ledger, 4).contains(&transfer(3).to_string()), "also after it was paid");
 }
 
@@ -642,22 +642,22 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
 fn a_paid_invoice_is_remembered_until_it_expires() {
     let mut ledger = refilled();
     let first = invoiced(&ledger, 2, 30 * 86_400);
-    ledger.execute(ask(&ledger, 2, first.clone())).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, first.clone())).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     carry_out(&mut ledger, 2, 50_000, None);
     ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(2)));
-    let again = ask(&ledger, 3, Intent { transfer: transfer(3), ..first });
+    let again = request_transfer(&ledger, 3, Intent { transfer: transfer(3), ..first });
     ledger.refused(again, ErrorCode::PaymentRequest);
 }
 
 /// The payment is already signed. The `chains` crate, not the domain, checks that its last
 /// instruction to the gate has expired.
 #[test]
-fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
+fn an_unclaimed_payment_expires_without_a_quorum() {
     let mut ledger = refilled();
-    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     authorize(&mut ledger, 2);
     ledger.execute(signed(2, 1)).unwrap();
@@ -665,34 +665,34 @@ fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let expired = AttemptsExpired { block: block(9) };
     ledger.execute(Command::ExpireAttempts { transfer, expired }).unwrap();
     assert!(ledger.state.accounts[&PAYER].active().unwrap().locked().is_zero());
-    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
+    ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
 }
 
 #[test]
 fn an_invoice_that_expires_too_soon_for_approval_is_refused() {
     let mut ledger = refilled();
     for valid_s in [0, 59] {
-        let late = ask(&ledger, 2, invoiced(&ledger, 2, valid_s));
+        let late = request_transfer(&ledger, 2, invoiced(&ledger, 2, valid_s));
         ledger.refused(late, ErrorCode::PaymentRequest);
     }
-    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 60))).unwrap();
+    ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 60))).unwrap();
 }
 
 #[test]
-fn everybody_can_be_paid_by_an_invoice_and_in_no_other_way() {
+fn the_node_pays_arbitrary_destinations_only_by_invoice() {
     let mut ledger = refilled();
-    let on_chain = ask(&ledger, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
+    let on_chain = request_transfer(&ledger, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
     ledger.refused(on_chain, ErrorCode::DestinationAllowlist);
     // Without an invoice, the gate would treat a payment to a node ID as opening a channel.
-    let node = ask(&ledger, 2, pays(2, PAYER, NODE, "02payee", 1_000));
+    let node = request_transfer(&ledger, 2, pays(2, PAYER, NODE, "02payee", 1_000));
     ledger.refused(node, ErrorCode::PaymentRequest);
 }
 
 /// An additional golden file: `golden.rs` keeps only one event of each type.
 #[test]
-fn the_log_has_an_invoice_as_its_payee_wrote_it() {
+fn the_log_stores_an_invoice_verbatim() {
     let mut ledger = refilled();
-    let events = ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    let events = ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     let text = String::from_utf8(events[0].encode().unwrap()).unwrap();
     same_text("transfer.requested-by-invoice.v1.txt", &text);
 }
@@ -700,11 +700,11 @@ fn the_log_has_an_invoice_as_its_payee_wrote_it() {
 /// Observers (independent chain watchers) can't see the node's off-chain state, so they could never
 /// attest it.
 #[test]
-fn observers_are_not_asked_about_our_own_node() {
+fn the_lightning_node_needs_no_attestations() {
     let mut ledger = with_observers(paid_to_node());
     receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
-    assert_eq!(node_has(&ledger), 400_000);
-    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    assert_eq!(node_balance(&ledger), 400_000);
+    ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     authorize(&mut ledger, 2);
     let expired = AttemptsExpired { block: block(9) };
@@ -717,6 +717,6 @@ fn an_invoices_payment_hash_is_hexadecimal() {
     for id in [txid(7).as_str().replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
         let mut intent = invoiced(&ledger, 2, 3_600);
         intent.request.as_mut().unwrap().id = id;
-        ledger.refused(ask(&ledger, 2, intent), ErrorCode::PaymentRequest);
+        ledger.refused(request_transfer(&ledger, 2, intent), ErrorCode::PaymentRequest);
     }
 }

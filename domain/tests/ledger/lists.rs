@@ -14,7 +14,7 @@ use crate::{
     ledger::*,
     names::*,
     screenings::{
-        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, require_check,
+        SERVER, ask_by_compliance, ask_officers, ledger_with_compliance_server, require_check,
     },
 };
 use strongroom_domain::{
@@ -38,8 +38,8 @@ const DESTINATION: &str = "rltc1qexchange";
 
 /// Builds a ledger whose policy requires one sanctions list, `own`, which is current and has no
 /// addresses.
-fn book_with_sanctions_list() -> TestLedger {
-    let mut ledger = book_with_compliance_server();
+fn ledger_with_sanctions_list() -> TestLedger {
+    let mut ledger = ledger_with_compliance_server();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [label("own")].into(), max_age_s: FRESH_S, names_at: 92 };
@@ -95,7 +95,7 @@ fn read_list(ledger: &mut TestLedger, added: &[&str]) {
 /// Builds a log in which a list's file shrank from 100 entries to 94. The update is refused until a
 /// compliance quorum accepts the file.
 pub(crate) fn shrunken() -> TestLedger {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
     ledger.wait(1);
     let read = ListRead { entries: 94, ..read(&ledger, &[]) };
@@ -114,7 +114,7 @@ pub(crate) fn shrunken() -> TestLedger {
 }
 
 #[test]
-fn a_file_that_lacks_many_entries_needs_two_officers() {
+fn a_file_that_shrinks_sharply_needs_a_compliance_quorum() {
     let ledger = shrunken();
     assert_eq!(ledger.state.lists.addresses(&label("own")).count(), 0);
 }
@@ -123,7 +123,7 @@ fn a_file_that_lacks_many_entries_needs_two_officers() {
 /// as older. A compliance quorum can recover from that.
 #[test]
 fn two_officers_can_accept_an_older_file() {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     ledger.wait(1);
     let published = "2100-01-01T00:00:00.000000Z".parse().unwrap();
     ledger.execute(signed(ListRead { published, ..read(&ledger, &[]) })).unwrap();
@@ -138,8 +138,8 @@ fn two_officers_can_accept_an_older_file() {
 /// A compromised server shows an update only to the compliance server, to hide an address from
 /// signers. The next update refers to the hidden one, so it is refused in the signers' log.
 #[test]
-fn no_entry_about_a_list_can_be_left_out() {
-    let mut ledger = book_with_sanctions_list();
+fn no_list_update_can_be_omitted() {
+    let mut ledger = ledger_with_sanctions_list();
     let mut shown = ledger.clone();
     read_list(&mut shown, &[SENDER]);
     shown.wait(1);
@@ -149,8 +149,8 @@ fn no_entry_about_a_list_can_be_left_out() {
 }
 
 #[test]
-fn the_compliance_server_signs_a_whole_text_about_a_list() {
-    let ledger = book_with_sanctions_list();
+fn the_signed_list_update_matches_its_golden_file() {
+    let ledger = ledger_with_sanctions_list();
     same_text(
         "list-read.v1.txt",
         &approval_message::list_read(LOG, &read(&ledger, &[DESTINATION, SENDER])),
@@ -158,16 +158,16 @@ fn the_compliance_server_signs_a_whole_text_about_a_list() {
 }
 
 #[test]
-fn nobody_can_ask_to_pay_a_listed_address() {
-    let mut ledger = book_with_sanctions_list();
+fn a_withdrawal_to_a_sanctioned_address_is_refused() {
+    let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
     ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::DestinationListed);
 }
 
 /// Such a list is no longer updated, so it would otherwise block its addresses forever.
 #[test]
-fn a_list_that_the_policy_needs_no_more_forbids_nothing() {
-    let mut ledger = book_with_sanctions_list();
+fn a_list_removed_from_the_policy_blocks_nothing() {
+    let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
@@ -181,7 +181,7 @@ fn a_list_that_the_policy_needs_no_more_forbids_nothing() {
 
 #[test]
 fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -199,7 +199,7 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
 /// Signers fail closed, because the server could be withholding newer updates.
 #[test]
 fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     ledger.wait(FRESH_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(FRESH_S / 2 + 1);
@@ -209,8 +209,8 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
 }
 
 #[test]
-fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
-    let mut ledger = book_with_sanctions_list();
+fn list_updates_must_be_newer_consistent_and_signed_by_the_compliance_server() {
+    let mut ledger = ledger_with_sanctions_list();
     let before = signed(read(&ledger, &[]));
     ledger.wait(60);
     let named = signed(read(&ledger, &[SENDER]));
@@ -246,7 +246,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
 /// An entry has limited space, so a large update is split. `rest` counts the changes still to come.
 #[test]
 fn a_list_in_several_entries_is_current_after_the_last_one() {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     let rules = standing_policy(&ledger).compliance.unwrap().lists;
     ledger.wait(FRESH_S);
     ledger.execute(signed(ListRead { rest: 1, ..read(&ledger, &[SENDER]) })).unwrap();
@@ -291,8 +291,8 @@ fn is_credited(ledger: &TestLedger, deposit: DepositId) -> bool {
 }
 
 #[test]
-fn a_deposit_from_others_is_credited_while_lists_are_current() {
-    let mut ledger = book_with_sanctions_list();
+fn a_deposit_from_an_unlisted_address_is_credited_while_lists_are_current() {
+    let mut ledger = ledger_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&ledger, deposit), None);
     let lists = ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
@@ -307,8 +307,8 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
 /// A sanctioned address can send dust at will. Screening services charge for each response, and an
 /// inconclusive one would raise an alert.
 #[test]
-fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
-    let mut ledger = book_with_sanctions_list();
+fn a_deposit_from_a_sanctioned_address_skips_other_screening() {
+    let mut ledger = ledger_with_sanctions_list();
     require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     read_list(&mut ledger, &[SENDER]);
     for n in 9..12 {
@@ -326,8 +326,8 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
 /// The two approvals that clear other deposits are not enough. Crediting this one requires a
 /// license or an authority's order, so it takes the larger quorum that lifts freezes.
 #[test]
-fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
-    let mut ledger = book_with_sanctions_list();
+fn a_deposit_from_a_sanctioned_address_needs_the_release_quorum() {
+    let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[SENDER]);
     let deposit = arrive(&mut ledger, 9, Some(&["rltc1qother", SENDER]));
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
@@ -350,8 +350,8 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
 /// The sender is sanctioned while the proposal to return the deposit is open, so the final approval
 /// is refused.
 #[test]
-fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
-    let mut ledger = book_with_sanctions_list();
+fn two_officers_cannot_return_a_deposit_from_a_sanctioned_sender() {
+    let mut ledger = ledger_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     let ending = HeldOutcome::Returned;
     let to = address(DESTINATION);
@@ -366,8 +366,8 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
 /// The other checks still run, because compliance officers need their results to decide on the
 /// deposit.
 #[test]
-fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
-    let mut ledger = book_with_sanctions_list();
+fn a_deposit_with_unknown_source_addresses_gets_all_screening_checks() {
+    let mut ledger = ledger_with_sanctions_list();
     require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
     let clearing = screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
@@ -378,7 +378,7 @@ fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
 
 #[test]
 fn a_deposit_with_unknown_source_addresses_needs_two_officers() {
-    let mut ledger = book_with_sanctions_list();
+    let mut ledger = ledger_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, None);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
     ledger

@@ -33,7 +33,7 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
 /// Builds a ledger with a hot wallet (three UTXOs of 600 000) under this `max-balance` rule, and a
 /// cold wallet (one UTXO of 2 000 000) that may only pay the institution's own wallets.
-fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
+fn ledger_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = institution(&[], |governance| {
         let first_signer = governance.signers[0].clone();
         let offline = |n| Enrollment {
@@ -105,8 +105,8 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> InternalReq
 }
 
 #[test]
-fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
-    let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
+fn only_the_excess_goes_to_the_colder_wallet() {
+    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]);
     let right = excess(&ledger, 1, 1_000_000, 2);
     let elsewhere = Intent { destination: address("rltc1qexchange"), ..right.intent.clone() };
     for wrong in [
@@ -151,9 +151,9 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
 /// Observers (independent chain watchers) are required only for the cold wallet here. They must
 /// still attest the cancellation, because a false one would leave a surplus in that wallet.
 #[test]
-fn the_receiving_wallets_observers_must_see_a_cancellation() {
+fn the_receiving_wallets_observers_must_attest_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
-    let mut ledger = with_observers_in(book_with_max_balance([1_000_000, 600_000, 0]), cold_only);
+    let mut ledger = with_observers_in(ledger_with_max_balance([1_000_000, 600_000, 0]), cold_only);
     let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
     ledger.execute(Command::RequestInternalTransfer(excess)).unwrap();
@@ -168,8 +168,8 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
 
 /// Either transfer on its own would leave at least `keep`.
 #[test]
-fn a_compromised_server_cannot_empty_a_wallet_with_parallel_moves() {
-    let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
+fn a_compromised_server_cannot_drain_a_wallet_with_concurrent_transfers() {
+    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]);
     ledger.execute(Command::RequestInternalTransfer(excess(&ledger, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
@@ -194,7 +194,7 @@ fn refill(ledger: &TestLedger, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
 
 /// Builds a log with a refill that is requested but not yet approved, for the golden files.
 pub(crate) fn refilled() -> TestLedger {
-    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = ledger_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     ledger
 }
@@ -212,8 +212,8 @@ fn approve(ledger: &mut TestLedger, n: u8) {
 /// The hot wallet's key may be compromised while a refill waits for its offline signing session.
 /// Quarantining the key blocks both authorized and new refills.
 #[test]
-fn a_wallet_whose_key_is_quarantined_gets_nothing() {
-    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
+fn a_wallet_with_a_quarantined_key_cannot_be_refilled() {
+    let mut ledger = ledger_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     let mut before = ledger.clone();
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     approve(&mut ledger, 1);
@@ -230,7 +230,7 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
 /// address, and is refused while another is pending or once the wallet is no longer low.
 #[test]
 fn a_quorum_refills_a_wallet_that_runs_low() {
-    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = ledger_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     let intent = Intent { wallet: WALLET, ..intent(1, LTC_WALLET, 1_200_000) };
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();

@@ -207,7 +207,7 @@ fn every_change_to_a_policy_is_shown_in_words() {
 
 /// Returns a policy that allowlists any address under the label `clients`, and delays large
 /// withdrawals to that label.
-fn paying_anybody() -> Policy {
+fn wildcard_policy() -> Policy {
     let mut policy = policy();
     policy.destinations.push(destination(Address::ANY, "clients"));
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(100_000_000) });
@@ -224,9 +224,9 @@ fn destination(at: &str, name: &str) -> Destination {
 /// Applies `change` to [`wildcard_policy`], and returns `name: new text` for each part that
 /// approvers would see as added or changed.
 fn shown_after(change: impl FnOnce(&mut Policy)) -> Vec<String> {
-    let mut next = paying_anybody();
+    let mut next = wildcard_policy();
     change(&mut next);
-    let differences = policy_differences(&paying_anybody(), &next).into_iter();
+    let differences = policy_differences(&wildcard_policy(), &next).into_iter();
     differences.filter_map(|part| Some(format!("{}: {}", part.name, part.after?))).collect()
 }
 
@@ -255,7 +255,7 @@ fn a_destination_shows_which_rules_it_escapes() {
 }
 
 #[test]
-fn a_rule_for_allowlisted_destinations_shows_whom_it_selects() {
+fn a_rule_for_allowlisted_destinations_shows_which_it_selects() {
     let shown = shown_after(|policy| {
         let scope = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
         policy.rules.last_mut().unwrap().scope = scope;

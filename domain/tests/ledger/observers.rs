@@ -19,7 +19,7 @@ use crate::{
     policy::{self, enact},
     reserves,
     screenings::{
-        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_result,
+        SERVER, ask_by_compliance, ask_officers, ledger_with_compliance_server, sign_result,
         signed_by_server,
     },
     stuck,
@@ -103,7 +103,7 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
 }
 
 /// Returns [`TestLedger::with_officers`] with observers required everywhere.
-fn observed_book() -> TestLedger {
+fn observed_ledger() -> TestLedger {
     with_observers(TestLedger::with_officers())
 }
 
@@ -154,13 +154,13 @@ pub(crate) fn agree(ledger: &mut TestLedger, fact: AttestedFact, observers: &[Us
 }
 
 /// Builds the proposal for compliance officers to confirm `fact` in place of observers.
-fn ask_to_confirm(ledger: &TestLedger, fact: AttestedFact) -> Command {
+fn propose_confirmation(ledger: &TestLedger, fact: AttestedFact) -> Command {
     let content = fact_content(&ledger.state, fact).unwrap();
     ask_by_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
 /// Returns the facts for which the state holds attestations.
-fn agreed_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
+fn attested_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
     ledger.state.reconciliation.attestations.facts().collect()
 }
 
@@ -206,7 +206,7 @@ impl Waiting {
 
     /// Asserts that the step is refused for lack of attestations, or records nothing.
     #[track_caller]
-    fn still_waits(&mut self) {
+    fn assert_blocked(&mut self) {
         match self.ledger.execute(self.step.clone()) {
             Ok(events) => assert_eq!(events, []),
             Err(refusal) => assert_eq!(refusal.code, ErrorCode::ObserversMissing, "{refusal}"),
@@ -215,7 +215,7 @@ impl Waiting {
 
     /// Asserts that the step is recorded. If it is a proposal, also has a quorum approve it.
     #[track_caller]
-    fn goes_on(&mut self) {
+    fn assert_proceeds(&mut self) {
         assert!(!self.ledger.execute(self.step.clone()).unwrap().is_empty());
         if let Command::Propose { proposal, .. } = self.step {
             self.ledger.approve(proposal, &[ANN, BEN]);
@@ -225,11 +225,11 @@ impl Waiting {
 
 /// Runs the shared suite, and returns the ledger in which the step proceeded after two
 /// attestations.
-fn check_must_agree(waiting: Waiting) -> TestLedger {
+fn check_requires_attestations(waiting: Waiting) -> TestLedger {
     check_removed_observer(waiting.clone());
     check_officers(waiting.clone());
     let ledger = check_two_observers(waiting);
-    assert_eq!(agreed_facts(&ledger), [], "the step consumes the attestations");
+    assert_eq!(attested_facts(&ledger), [], "the step consumes the attestations");
     ledger
 }
 
@@ -238,12 +238,12 @@ fn check_must_agree(waiting: Waiting) -> TestLedger {
 fn check_two_observers(mut waiting: Waiting) -> TestLedger {
     for (observer, missing) in [(FIRST, 2), (FIRST, 1), (SECOND, 1)] {
         assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), missing);
-        waiting.still_waits();
+        waiting.assert_blocked();
         waiting.agree(&[observer]);
     }
     let needless = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
     assert_eq!(waiting.ledger.execute(Command::Observe(needless)), Ok(Vec::new()));
-    waiting.goes_on();
+    waiting.assert_proceeds();
     waiting.ledger
 }
 
@@ -259,25 +259,25 @@ fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[SECOND]);
     let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
-    waiting.still_waits();
+    waiting.assert_blocked();
     waiting.agree(&[THIRD]);
-    waiting.goes_on();
+    waiting.assert_proceeds();
 }
 
 /// Checks that a full quorum of compliance officers, but not a partial one, replaces the observers.
 fn check_officers(mut waiting: Waiting) {
-    waiting.ledger.execute(ask_to_confirm(&waiting.ledger, waiting.fact)).unwrap();
+    waiting.ledger.execute(propose_confirmation(&waiting.ledger, waiting.fact)).unwrap();
     for officer in [ANN, BEN] {
-        waiting.still_waits();
+        waiting.assert_blocked();
         waiting.ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[officer]);
     }
-    waiting.goes_on();
-    assert_eq!(agreed_facts(&waiting.ledger), []);
+    waiting.assert_proceeds();
+    assert_eq!(attested_facts(&waiting.ledger), []);
 }
 
 /// A deposit that has enough confirmations and is about to be credited.
 fn waiting_deposit() -> Waiting {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     let deposit = see(&mut ledger, ether_deposit());
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     Waiting { ledger, fact: AttestedFact::Deposit(deposit), step: credit(deposit) }
@@ -322,7 +322,7 @@ fn attempted_on_tron() -> TestLedger {
 fn waiting_reserve() -> Waiting {
     let wallet = ETH_WALLET;
     let step = Command::ProveReserves(Proven { epoch: 1, wallet, signature: "smp7".to_owned() });
-    let ledger = with_observers(reserves::looked_at());
+    let ledger = with_observers(reserves::all_counted());
     Waiting { ledger, fact: AttestedFact::Reserve { epoch: 1, wallet }, step }
 }
 
@@ -335,8 +335,8 @@ fn transfer_state(ledger: &TestLedger) -> &'static str {
 }
 
 #[test]
-fn must_agree_before_a_deposit_is_credited() {
-    let ledger = check_must_agree(waiting_deposit());
+fn crediting_a_deposit_requires_attestations() {
+    let ledger = check_requires_attestations(waiting_deposit());
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
@@ -352,49 +352,49 @@ fn waiting_return() -> Waiting {
 }
 
 #[test]
-fn must_agree_before_a_deposit_is_held() {
-    let ledger = check_must_agree(waiting_return());
+fn holding_a_deposit_requires_attestations() {
+    let ledger = check_requires_attestations(waiting_return());
     assert_eq!(total(&ledger, AccountId::held(id_of_waiting_deposit())), 5_000);
 }
 
 #[test]
-fn must_agree_before_a_discrepancy_is_credited() {
-    let ledger = check_must_agree(waiting_discrepancy(observed_book(), 5_000));
+fn crediting_a_surplus_requires_attestations() {
+    let ledger = check_requires_attestations(waiting_discrepancy(observed_ledger(), 5_000));
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
 #[test]
-fn must_agree_before_a_payment_is_canceled() {
-    let mut ledger = observed_book();
+fn an_on_chain_cancellation_requires_attestations() {
+    let mut ledger = observed_ledger();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger
         .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
     let step = stuck::canceled(1, 2, 700, Vec::new());
-    let ended = check_must_agree(Waiting { ledger, fact: unpaid(2), step });
+    let ended = check_requires_attestations(Waiting { ledger, fact: unpaid(2), step });
     assert_eq!(transfer_state(&ended), "canceled-on-chain");
 }
 
 #[test]
-fn must_agree_before_a_payments_attempts_expire() {
+fn expiring_attempts_requires_attestations() {
     let step = Command::ExpireAttempts {
         transfer: transfer(1),
         expired: AttemptsExpired { block: block(9) },
     };
-    let ledger = check_must_agree(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
+    let ledger = check_requires_attestations(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
     assert_eq!(transfer_state(&ledger), "failed");
 }
 
 #[test]
-fn must_agree_before_a_payment_fails_on_its_chain() {
-    let ledger = check_must_agree(waiting_failure(observed_book()));
+fn an_on_chain_failure_requires_attestations() {
+    let ledger = check_requires_attestations(waiting_failure(observed_ledger()));
     assert_eq!(transfer_state(&ledger), "failed");
 }
 
 /// A withdrawal that the server has reported as confirmed and is about to finalize, after which it
 /// can be pruned.
-fn waiting_settlement(ledger: TestLedger) -> Waiting {
+fn waiting_finalization(ledger: TestLedger) -> Waiting {
     let mut ledger = waiting_failure(ledger).ledger;
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     let step = Command::FinalizeTransfer { transfer: transfer(1) };
@@ -402,8 +402,8 @@ fn waiting_settlement(ledger: TestLedger) -> Waiting {
 }
 
 #[test]
-fn must_agree_before_a_payment_is_finalized() {
-    let ledger = check_must_agree(waiting_settlement(observed_book()));
+fn finalizing_a_withdrawal_requires_attestations() {
+    let ledger = check_requires_attestations(waiting_finalization(observed_ledger()));
     assert!(!ledger.state.open_transfers.contains(&transfer(1)));
 }
 
@@ -411,8 +411,8 @@ fn must_agree_before_a_payment_is_finalized() {
 /// surplus. Until the withdrawal is attested, the surplus therefore has no content that observers
 /// could sign.
 #[test]
-fn a_surplus_waits_until_payments_from_there_are_observed() {
-    let mut waiting = waiting_settlement(observed_book());
+fn a_surplus_waits_until_the_wallets_withdrawals_are_attested() {
+    let mut waiting = waiting_finalization(observed_ledger());
     let surplus = AttestedFact::Discrepancy(find_surplus(&mut waiting.ledger, 1_400));
     assert_eq!(fact_content(&waiting.ledger.state, surplus), None);
     let mut undone = waiting.ledger.clone();
@@ -423,9 +423,9 @@ fn a_surplus_waits_until_payments_from_there_are_observed() {
 }
 
 #[test]
-fn a_payment_that_is_undone_during_a_proof_voids_its_wallet() {
+fn a_withdrawal_reverted_during_a_proof_makes_its_wallet_unattestable() {
     let Waiting { ledger, fact, .. } = waiting_reserve();
-    let mut ledger = waiting_settlement(ledger).ledger;
+    let mut ledger = waiting_finalization(ledger).ledger;
     assert!(fact_content(&ledger.state, fact).is_some());
     ledger.execute(stuck::undo(1)).unwrap();
     assert_eq!(fact_content(&ledger.state, fact), None);
@@ -433,10 +433,10 @@ fn a_payment_that_is_undone_during_a_proof_voids_its_wallet() {
 
 /// Tron has no account nonce to make attempts mutually exclusive, so two attempts could both pay.
 #[test]
-fn must_agree_before_the_next_attempt_on_tron() {
+fn a_new_attempt_on_tron_requires_attestations() {
     let ledger = attempted_on_tron();
     let step = ledger.attempt(1, 2);
-    let mut retried = check_must_agree(Waiting { ledger, fact: unpaid(1), step });
+    let mut retried = check_requires_attestations(Waiting { ledger, fact: unpaid(1), step });
     assert_eq!(retried.authorized(1, 2), Ok(()));
     // The attestations covered only the first attempt, so a third needs new ones.
     retried.refused(retried.attempt(1, 3), ErrorCode::ObserversMissing);
@@ -444,12 +444,12 @@ fn must_agree_before_the_next_attempt_on_tron() {
 
 /// Compliance officers can't replace observers here, because external parties rely on the proof.
 #[test]
-fn must_agree_before_a_wallet_counts_as_reserves() {
+fn counting_a_wallet_as_reserves_requires_attestations() {
     let mut waiting = waiting_reserve();
     check_removed_observer(waiting.clone());
     waiting
         .ledger
-        .refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::AttestationInvalid);
+        .refused(propose_confirmation(&waiting.ledger, waiting.fact), ErrorCode::AttestationInvalid);
     let ledger = check_two_observers(waiting);
     let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());
@@ -472,8 +472,8 @@ fn the_same_bytes_on_tron_need_no_observers() {
 /// A compromised server equivocates: it shows the observer a log with the real deposit, and the
 /// signers one with a forged deposit.
 #[test]
-fn a_signature_fits_no_other_deposit_with_the_same_id() {
-    let ledger = observed_book();
+fn an_attestation_is_bound_to_the_deposits_content() {
+    let ledger = observed_ledger();
     let mut shown = ledger.clone();
     let fact = AttestedFact::Deposit(see(&mut shown, ether_deposit()));
     let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
@@ -484,16 +484,16 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
         DepositSeen { block: BlockRef { hash: block(8).hash, ..block(9) }, ..ether_deposit() },
         DepositSeen { origin: DepositOrigin::Coinbase, ..ether_deposit() },
     ] {
-        let mut forged_book = ledger.clone();
-        assert_eq!(AttestedFact::Deposit(see(&mut forged_book, forged)), fact);
-        forged_book.refused(command.clone(), ErrorCode::AttestationInvalid);
+        let mut forged_ledger = ledger.clone();
+        assert_eq!(AttestedFact::Deposit(see(&mut forged_ledger, forged)), fact);
+        forged_ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
     }
     assert_eq!(shown.execute(command).unwrap().len(), 1);
 }
 
 #[test]
-fn a_signature_fits_no_other_surplus_with_the_same_id() {
-    let ledger = observed_book();
+fn an_attestation_is_bound_to_the_surplus_amount() {
+    let ledger = observed_ledger();
     let shown = waiting_discrepancy(ledger.clone(), 5_000);
     let command = Command::Observe(attestation(&shown.ledger, FIRST, &[shown.fact]));
     waiting_discrepancy(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
@@ -501,8 +501,8 @@ fn a_signature_fits_no_other_surplus_with_the_same_id() {
 
 /// A compromised server hides a deposit from the observer, which then sees its funds as a surplus.
 #[test]
-fn a_signature_fits_no_surplus_that_a_deposit_explains() {
-    let Waiting { mut ledger, fact, .. } = waiting_discrepancy(observed_book(), 5_000);
+fn an_attestation_is_invalid_for_a_surplus_that_a_deposit_explains() {
+    let Waiting { mut ledger, fact, .. } = waiting_discrepancy(observed_ledger(), 5_000);
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
     ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
@@ -513,17 +513,17 @@ fn a_signature_fits_no_surplus_that_a_deposit_explains() {
 /// The proof still counts the reverted deposit, whereas observers compare the chain with the
 /// current log.
 #[test]
-fn a_signature_fits_no_reserves_with_an_undone_deposit() {
+fn an_attestation_is_invalid_for_reserves_with_a_reverted_deposit() {
     let mut waiting = waiting_reserve();
     let command = Command::Observe(attestation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
     waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     waiting.ledger.refused(command, ErrorCode::AttestationInvalid);
-    waiting.still_waits();
+    waiting.assert_blocked();
 }
 
 #[test]
-fn a_signature_fits_no_other_log() {
+fn an_attestation_is_bound_to_its_log() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));
     let elsewhere = sign_facts(&ledger, other_log, unsigned(FIRST, ledger.now), &[fact]);
@@ -531,7 +531,7 @@ fn a_signature_fits_no_other_log() {
 }
 
 #[test]
-fn a_signature_fits_no_policy_with_other_confirmations() {
+fn an_attestation_is_bound_to_the_policys_confirmation_depths() {
     let Waiting { ledger, fact, .. } = waiting_deposit();
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let mut confirmed_later = ledger.clone();
@@ -547,13 +547,13 @@ fn a_signature_fits_no_policy_with_other_confirmations() {
 }
 
 #[test]
-fn a_signature_fits_no_later_attempt() {
-    let mut waiting = waiting_failure(observed_book());
+fn an_attestation_does_not_cover_a_later_attempt() {
+    let mut waiting = waiting_failure(observed_ledger());
     let earlier = attestation(&waiting.ledger, THIRD, &[unpaid(1)]);
     waiting.agree(&[FIRST, SECOND]);
     waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
-    assert_eq!(agreed_facts(&waiting.ledger), []);
-    waiting.still_waits();
+    assert_eq!(attested_facts(&waiting.ledger), []);
+    waiting.assert_blocked();
     let renumbered = Attestation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
         waiting.ledger.refused(Command::Observe(stale), ErrorCode::AttestationInvalid);
@@ -578,7 +578,7 @@ fn an_altered_or_postdated_attestation_is_refused() {
 
 #[test]
 fn an_attestation_has_a_limited_number_of_facts() {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     let facts = (0..).map(unpaid).take(MAX_FACTS + 1).collect();
     let too_long = Attestation { facts, signed: unsigned(FIRST, ledger.now) };
     let refusal = ledger.execute(Command::Observe(too_long)).unwrap_err();
@@ -586,7 +586,7 @@ fn an_attestation_has_a_limited_number_of_facts() {
 }
 
 #[test]
-fn a_reorg_forgets_who_agreed() {
+fn a_reorg_discards_attestations() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
@@ -595,7 +595,7 @@ fn a_reorg_forgets_who_agreed() {
     // A late attestation must not be kept, or it would count once the deposit appears in another
     // block.
     waiting.agree(&[THIRD]);
-    assert_eq!(agreed_facts(&waiting.ledger), []);
+    assert_eq!(attested_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
     assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "pending-screening");
     waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
@@ -605,15 +605,15 @@ fn a_reorg_forgets_who_agreed() {
 /// Otherwise a compromised server could have the same funds credited twice, as a surplus and as a
 /// deposit, and observers would attest both.
 #[test]
-fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
-    let mut ledger = observed_book();
+fn a_reverted_deposit_is_not_credited_again_after_its_surplus() {
+    let mut ledger = observed_ledger();
     let (deposit, seen) = seen(ETH_WALLET, 3, 600_000);
     let see_again = Command::SeeDeposit { deposit, seen };
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let mut waiting = waiting_discrepancy(ledger, 600_000);
     waiting.ledger.refused(see_again.clone(), ErrorCode::DiscrepancyState);
     waiting.agree(&[FIRST, SECOND]);
-    waiting.goes_on();
+    waiting.assert_proceeds();
     waiting.ledger.refused(see_again, ErrorCode::DiscrepancyState);
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
 }
@@ -621,7 +621,7 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
 /// The funds may already have been returned to the sender, yet observers attest the deposit again
 /// because it is real.
 #[test]
-fn a_held_deposit_is_not_credited_after_it_is_undone() {
+fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -648,10 +648,10 @@ fn a_deposit_up_to_the_threshold_is_credited_at_once() {
 }
 
 #[test]
-fn the_threshold_counts_only_for_deposits() {
+fn the_threshold_applies_only_to_deposits() {
     let ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    waiting_discrepancy(ledger.clone(), 1).still_waits();
-    waiting_failure(ledger).still_waits();
+    waiting_discrepancy(ledger.clone(), 1).assert_blocked();
+    waiting_failure(ledger).assert_blocked();
 }
 
 #[test]
@@ -660,15 +660,15 @@ fn a_wallet_outside_the_scope_needs_no_observers() {
     let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
     let deposit = see(&mut ledger, ether_deposit());
     ledger.refused(
-        ask_to_confirm(&ledger, AttestedFact::Deposit(deposit)),
+        propose_confirmation(&ledger, AttestedFact::Deposit(deposit)),
         ErrorCode::AttestationInvalid,
     );
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
-    waiting_failure(ledger).goes_on();
+    waiting_failure(ledger).assert_proceeds();
 }
 
 #[test]
-fn the_rule_with_the_most_observers_counts() {
+fn the_rule_with_the_most_observers_applies() {
     let mut waiting = waiting_deposit();
     enact(&mut waiting.ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.rules.extend([observer_rule("by-all", 3), observer_rule("by-one", 1)]);
@@ -679,9 +679,9 @@ fn the_rule_with_the_most_observers_counts() {
 /// Other rules with a fiat threshold refuse a withdrawal whose value is unknown. The observer rule
 /// must not.
 #[test]
-fn the_rule_does_not_concern_the_request_of_a_transfer() {
+fn the_observer_rule_does_not_block_withdrawal_requests() {
     let without_price = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
-    for mut ledger in [observed_book(), without_price] {
+    for mut ledger in [observed_ledger(), without_price] {
         ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
         assert_eq!(transfer_state(&ledger), "awaiting-approval");
         ledger.approve(transfer_proposal(1), &[ANN, BEN]);
@@ -710,12 +710,12 @@ fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
 /// are not enough.
 #[test]
 fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     let deposit = observe_own_payment(&mut ledger);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
-    ledger.execute(ask_to_confirm(&ledger, AttestedFact::Deposit(deposit))).unwrap();
+    ledger.execute(propose_confirmation(&ledger, AttestedFact::Deposit(deposit))).unwrap();
     let text = ledger.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
@@ -795,7 +795,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
 }
 
 #[test]
-fn a_utxo_does_not_get_a_token_that_is_called_undone() {
+fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
     ledger.execute(Command::RevertDeposit { deposit: token_deposit }).unwrap();
     assert_eq!(try_to_credit(&mut ledger, native_deposit), "credited");
@@ -816,7 +816,7 @@ fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
 
 #[test]
 fn a_policy_requires_no_more_observers_than_are_enrolled() {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     let requiring = |observers| {
         policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
             policy.rules.push(observer_rule("by-more", observers));
@@ -855,7 +855,7 @@ fn the_first_policy_can_require_an_observer_in_advance() {
 
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     change(
         &mut ledger,
         OTHER_PROPOSAL,
@@ -866,7 +866,7 @@ fn an_observer_that_the_policy_needs_cannot_be_removed() {
 }
 
 #[test]
-fn an_observer_is_a_service_account_that_asks_for_no_payments() {
+fn an_observer_must_be_a_service_account_without_the_initiator_role() {
     let mut ledger = TestLedger::with_officers();
     let roles = [Role::Observer].into();
     let initiator = service_account(FIRST, &[Role::Observer, Role::Initiator]);
@@ -887,8 +887,8 @@ fn an_observer_is_a_service_account_that_asks_for_no_payments() {
 /// A screening result can't substitute for attestations. The compliance server lacks the observer
 /// role here, and compliance officers must use a `confirm-on-chain` proposal.
 #[test]
-fn compliance_cannot_respond_to_the_check_of_observers() {
-    let mut ledger = with_observers(book_with_compliance_server());
+fn a_screening_result_cannot_satisfy_the_observer_check() {
+    let mut ledger = with_observers(ledger_with_compliance_server());
     let deposit = see(&mut ledger, ether_deposit());
     let about = ScreeningSubject::Deposit(deposit);
     let check = ScreeningCheck::Observers(2);
@@ -909,7 +909,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let proposal = proposal_id(OFFICERS_PROPOSAL);
-    ledger.execute(ask_to_confirm(&ledger, fact)).unwrap();
+    ledger.execute(propose_confirmation(&ledger, fact)).unwrap();
     ledger.approve(proposal, &[ANN]);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
@@ -921,7 +921,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
 
 #[test]
 fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
-    let mut ledger = observed_book();
+    let mut ledger = observed_ledger();
     let intent = intent(1, ETH_WALLET, 1_000);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
@@ -930,7 +930,7 @@ fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
         .unwrap();
     ledger.approve(proposal, &[BEN, CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.execute(ask_to_confirm(&ledger, unpaid(1))).unwrap();
+    ledger.execute(propose_confirmation(&ledger, unpaid(1))).unwrap();
     let by_initiator = ledger.vote(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
 }
@@ -958,7 +958,7 @@ fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
 pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
-    ledger.execute(ask_to_confirm(&ledger, confirmed)).unwrap();
+    ledger.execute(propose_confirmation(&ledger, confirmed)).unwrap();
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
     ledger
@@ -967,10 +967,10 @@ pub(crate) fn everything() -> TestLedger {
 /// Each fact ends in a way other than the attested one, so no step consumes its attestation. It
 /// must be dropped anyway.
 #[test]
-fn no_agreement_stays_after_its_fact_is_over() {
+fn attestations_are_dropped_when_their_fact_becomes_obsolete() {
     let (mut ledger, facts) = with_each_kind_of_fact();
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
-    assert_eq!(agreed_facts(&ledger), facts);
+    assert_eq!(attested_facts(&ledger), facts);
     let [AttestedFact::Deposit(deposit), AttestedFact::Discrepancy(discrepancy), ..] = facts else {
         unreachable!()
     };
@@ -982,29 +982,29 @@ fn no_agreement_stays_after_its_fact_is_over() {
         confirm(1, 1, 1_000, None),
         Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
-        let before = agreed_facts(&ledger).len();
+        let before = attested_facts(&ledger).len();
         ledger.execute(ending).unwrap();
-        assert_eq!(agreed_facts(&ledger).len() + 1, before);
+        assert_eq!(attested_facts(&ledger).len() + 1, before);
     }
 }
 
 #[test]
-fn no_agreement_stays_after_a_proof_of_reserves_is_sealed() {
+fn attestations_are_dropped_when_a_proof_of_reserves_is_sealed() {
     let mut ledger = check_two_observers(waiting_reserve());
     ledger
         .execute(Command::SealReserves { epoch: 1, unproven: 1, hidden: None, user: OLA })
         .unwrap();
-    assert_eq!(agreed_facts(&ledger), []);
+    assert_eq!(attested_facts(&ledger), []);
 }
 
 #[test]
-fn observers_and_officers_sign_whole_texts() {
+fn attestation_and_confirmation_messages_match_their_golden_files() {
     let (ledger, facts) = with_each_kind_of_fact();
     let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);
     for (kind, fact) in ["deposit", "discrepancy", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
-        proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
+        proposed.execute(propose_confirmation(&ledger, fact)).unwrap();
         let approval =
             proposed.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);
@@ -1039,12 +1039,12 @@ fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<AttestedFact> {
 
 /// Run with `--nocapture` to see the sizes. The state is measured as JSON, as in a snapshot.
 #[test]
-fn attestations_take_little_of_the_log_and_the_state() {
+fn attestations_take_bounded_space_in_the_log_and_the_state() {
     let queued = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
     println!("an entry with deposit.queued-for-screening: {queued} bytes");
     assert!(queued <= 800);
     for count in [1, 6, 100] {
-        let mut ledger = observed_book();
+        let mut ledger = observed_ledger();
         let facts = see_many(&mut ledger, count);
         let state_before = state_bytes(&ledger);
         for observer in [FIRST, SECOND] {

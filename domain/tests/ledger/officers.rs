@@ -87,16 +87,16 @@ fn only_an_officer_freezes_and_only_what_exists() {
         let set = freeze::Set { freeze: freeze_id(1), scope, user, reason };
         ledger.refused(Command::Freeze(set), ErrorCode::RoleMissing);
     }
-    let nobody = FreezeScope::Client(strongroom_domain::ClientId(Uuid::from_u128(0x99)));
-    ledger.refused(freeze(1, nobody), ErrorCode::AccountState);
-    let nothing = FreezeScope::Wallet(strongroom_domain::WalletId(Uuid::from_u128(0x99)));
-    ledger.refused(freeze(1, nothing), ErrorCode::WalletState);
+    let unknown_client = FreezeScope::Client(strongroom_domain::ClientId(Uuid::from_u128(0x99)));
+    ledger.refused(freeze(1, unknown_client), ErrorCode::AccountState);
+    let unknown_wallet = FreezeScope::Wallet(strongroom_domain::WalletId(Uuid::from_u128(0x99)));
+    ledger.refused(freeze(1, unknown_wallet), ErrorCode::WalletState);
 }
 
 /// There can be a million accounts, and a freeze must take effect immediately. Clearing the
 /// accounts proves that `decide` doesn't depend on them.
 #[test]
-fn a_client_is_frozen_without_a_look_at_all_accounts() {
+fn freezing_a_client_does_not_scan_the_accounts() {
     let ledger = TestLedger::with_officers();
     let mut state = ledger.state.clone();
     state.accounts.clear();
@@ -180,7 +180,7 @@ fn only_an_existing_freeze_can_be_lifted() {
 /// Once an attempt is authorized, a signature may exist, so stopping the transfer could no longer
 /// prevent payment.
 #[test]
-fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
+fn a_transfer_can_only_be_stopped_before_its_first_attempt() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();

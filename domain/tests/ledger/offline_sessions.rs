@@ -57,7 +57,7 @@ pub(crate) fn recorded() -> TestLedger {
 }
 
 #[test]
-fn the_same_responses_are_recorded_once_and_older_ones_never() {
+fn recording_a_session_is_idempotent_and_older_sessions_are_refused() {
     let mut ledger = recorded();
     let first = ledger.state.signers[&signer(1)].offline_session.clone().unwrap();
     assert!(ledger.execute(Command::RecordOfflineSession(first.clone())).unwrap().is_empty());
@@ -87,7 +87,7 @@ fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
 }
 
 #[test]
-fn a_response_is_found_by_what_was_asked() {
+fn a_response_is_looked_up_by_its_request() {
     let ledger = recorded();
     let offline_session = ledger.state.signers[&signer(1)].offline_session.as_ref().unwrap();
     let ask = |attempt| {
@@ -114,7 +114,7 @@ fn a_changed_seal_is_remembered_until_the_next_offline_session() {
 /// missing part of its signing history. A release by quorum waives that check (`is_pardoned`), for
 /// example after a disk replacement.
 #[test]
-fn a_release_pardons_a_signer_until_its_next_offline_session() {
+fn a_release_waives_the_stale_disk_check_until_the_next_session() {
     let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
     let mut ledger = recorded();
     let quarantined = Quarantined { user: OLA, reason: "its disk was replaced".to_owned() };

@@ -7,7 +7,7 @@
 
 use crate::{
     commands::*,
-    forgetting::{forget, pay},
+    forgetting::{wait_until_pruned, pay},
     genesis::*,
     ledger::*,
     names::*,
@@ -69,7 +69,7 @@ fn message_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
 }
 
 /// Adds a wildcard allowlist entry, labeled `clients`, for the asset's network.
-fn list_anybody(policy: &mut Policy, asset: Asset) {
+fn allowlist_any_address(policy: &mut Policy, asset: Asset) {
     let network = asset.network();
     let address = address(Address::ANY);
     policy.destinations.push(Destination {
@@ -88,11 +88,11 @@ fn limit(policy: &mut Policy, id: &str, asset: Asset, per: LimitPer) {
 
 /// Builds a ledger in which each wallet may pay 50 000 a day to any address, under a policy enacted
 /// a day ago.
-pub(crate) fn paying_anybody() -> TestLedger {
+pub(crate) fn with_wildcard_allowlist() -> TestLedger {
     let mut ledger = TestLedger::funded();
     policy::enact(&mut ledger, POLICY_PROPOSAL, |policy| {
         for (id, asset) in [("a-day-ltc", LTC), ("a-day-eth", ETH)] {
-            list_anybody(policy, asset);
+            allowlist_any_address(policy, asset);
             limit(policy, id, asset, LimitPer::Wallet);
         }
     });
@@ -102,7 +102,7 @@ pub(crate) fn paying_anybody() -> TestLedger {
 
 /// Extends [`with_wildcard_allowlist`] by paying order 1.
 pub(crate) fn paid_to_new_address() -> TestLedger {
-    let mut ledger = paying_anybody();
+    let mut ledger = with_wildcard_allowlist();
     let withdrawal = to_new_address(&ledger, 1);
     pay(&mut ledger, withdrawal);
     ledger
@@ -111,7 +111,7 @@ pub(crate) fn paid_to_new_address() -> TestLedger {
 /// The expected transfer ID was computed independently of this code. The derivation must never
 /// change, or an order could be paid twice.
 #[test]
-fn approvers_read_the_reference_and_the_id_that_follows() {
+fn the_approval_message_shows_the_reference_and_the_derived_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let text = message_about(&mut ledger, 1, withdrawal);
@@ -138,8 +138,8 @@ fn a_reference_is_used_once() {
 fn a_request_that_the_policy_refuses_uses_up_its_reference() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
-    let to_stranger = Intent { destination: address("rltc1qstranger"), ..withdrawal.clone() };
-    assert_eq!(outcome(&mut ledger, 1, to_stranger), "refused");
+    let not_allowlisted = Intent { destination: address("rltc1qstranger"), ..withdrawal.clone() };
+    assert_eq!(outcome(&mut ledger, 1, not_allowlisted), "refused");
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
 
@@ -154,14 +154,14 @@ fn a_request_that_is_not_recorded_keeps_its_reference() {
 }
 
 #[test]
-fn a_forgotten_order_cannot_be_requested_again() {
+fn a_pruned_order_cannot_be_requested_again() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     ledger.execute(request(&ledger, 1, withdrawal.clone())).unwrap();
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
-    forget(&mut ledger);
+    wait_until_pruned(&mut ledger);
     assert!(ledger.state.transfers.is_empty());
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdDate);
     let of_today = order(&ledger);
@@ -216,7 +216,7 @@ fn another_account_or_day_can_have_the_same_reference() {
 }
 
 #[test]
-fn a_move_between_our_wallets_has_no_reference() {
+fn an_internal_transfer_cannot_have_a_reference() {
     let mut ledger = TestLedger::funded();
     let intent = order(&ledger);
     let to = LTC_WALLET;
@@ -236,9 +236,9 @@ fn a_move_between_our_wallets_has_no_reference() {
 }
 
 #[test]
-fn anybody_can_be_paid_up_to_the_wallets_limit() {
+fn any_address_can_be_paid_up_to_the_wallets_limit() {
     for (wallet, prefix) in [(LTC_WALLET, "rltc1qnew"), (ETH_WALLET, "0xNew")] {
-        let mut ledger = paying_anybody();
+        let mut ledger = with_wildcard_allowlist();
         let withdrawal = |n: u8, amount| {
             let destination = address(&format!("{prefix}{n}"));
             Intent { destination, ..intent(n, wallet, amount) }
@@ -255,11 +255,11 @@ fn anybody_can_be_paid_up_to_the_wallets_limit() {
 /// A limit per destination or per client is not enough: an attacker can create any number of
 /// either.
 #[test]
-fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
+fn a_wildcard_allowlist_requires_a_velocity_limit_per_wallet() {
     let mut ledger = TestLedger::funded();
     for limited_per in [None, Some(LimitPer::Destination), Some(LimitPer::Client)] {
         let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {
-            list_anybody(policy, LTC);
+            allowlist_any_address(policy, LTC);
             if let Some(per) = limited_per {
                 limit(policy, "a-day", LTC, per);
             }
@@ -269,7 +269,7 @@ fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
 }
 
 #[test]
-fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
+fn the_approval_message_shows_whether_an_unlisted_address_was_ever_paid() {
     let mut ledger = paid_to_new_address();
     let first_payment = to_new_address(&ledger, 2);
     let destination = to_new_address(&ledger, 1).destination;
@@ -288,25 +288,25 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
 }
 
 /// Builds the command by which `user` cancels transfer 1.
-fn on_abort(user: UserId) -> Command {
+fn cancel_by(user: UserId) -> Command {
     Command::CancelTransfer { transfer: transfer(1), user }
 }
 
 /// An approved withdrawal can be left waiting, for example because its max fee is too low.
 #[test]
-fn only_its_initiator_calls_off_an_approved_payment() {
+fn only_its_initiator_can_cancel_an_approved_withdrawal() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(on_abort(ANN), ErrorCode::NotTheInitiator);
-    let events = ledger.execute(on_abort(INITIATOR)).unwrap();
+    ledger.refused(cancel_by(ANN), ErrorCode::NotTheInitiator);
+    let events = ledger.execute(cancel_by(INITIATOR)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
     assert_eq!(kinds, ["transfer.canceled", "account.hold-voided", "proposal.voided"]);
 }
 
 /// Once an attempt is authorized, a signature may exist that the log doesn't have.
 #[test]
-fn a_payment_with_an_attempt_cannot_be_called_off() {
+fn a_withdrawal_with_an_attempt_cannot_be_canceled() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.refused(on_abort(INITIATOR), ErrorCode::TransferState);
+    ledger.refused(cancel_by(INITIATOR), ErrorCode::TransferState);
 }

@@ -15,7 +15,7 @@ use strongroom_domain::{
 const DAY: u64 = 86_400;
 
 /// Returns a funded ledger whose policy also contains `rule`.
-fn book_with_rule(rule: PolicyRule) -> TestLedger {
+fn ledger_with_rule(rule: PolicyRule) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.policy.rules.push(rule);
     governance.quorums.policy = quorum(3, "treasury");
@@ -69,7 +69,7 @@ fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
 fn requests_that_arrive_together_count_in_one_window() {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
     let mut ledger =
-        book_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max }));
+        ledger_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max }));
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(DAY + 3_600);
     ledger.start_signing(2, LTC_WALLET, 1_000);
@@ -91,11 +91,11 @@ fn requests_that_arrive_together_count_in_one_window() {
 }
 
 #[test]
-fn a_late_request_is_judged_at_the_time_when_it_arrived() {
+fn a_late_request_is_evaluated_at_its_arrival_time() {
     // Allows every minute of the day except the last.
     let hours =
         RuleEffect::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
-    let mut ledger = book_with_rule(rule("hours", hours));
+    let mut ledger = ledger_with_rule(rule("hours", hours));
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let midnight =
         Timestamp::from_micros((ledger.now.micros() / 86_400_000_000 + 1) * 86_400_000_000);
@@ -106,8 +106,8 @@ fn a_late_request_is_judged_at_the_time_when_it_arrived() {
 }
 
 #[test]
-fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
-    let mut ledger = book_with_rule(rule("all-wait", Delay { seconds: 60 }));
+fn the_signer_imposes_the_time_lock_on_a_late_request() {
+    let mut ledger = ledger_with_rule(rule("all-wait", Delay { seconds: 60 }));
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     ledger.wait(60);
     let command = ledger.attempt(1, 1);

@@ -45,7 +45,7 @@ fn with_intent(
 /// Optimism adds an L1 data fee that no transaction field caps. The client is charged only the max
 /// fee, whether the transaction succeeds or fails.
 #[test]
-fn the_institution_pays_what_optimism_takes_above_the_max_fee() {
+fn the_institution_pays_optimism_fees_above_the_max_fee() {
     for (mut end, left) in [(confirm(1, 1, 5_000, None), 594_000), (fail_on_chain(1, 1), 599_000)] {
         let mut ledger = TestLedger::on(Network::OPTIMISM);
         ledger.start_signing(1, ETH_WALLET, 5_000);
@@ -87,7 +87,7 @@ fn a_transfer_goes_from_request_to_confirmation() {
 
 /// The request and its refusal are still recorded in the log.
 #[test]
-fn a_request_that_the_policy_refuses_holds_nothing() {
+fn a_request_that_the_policy_refuses_locks_no_funds() {
     let mut ledger = TestLedger::funded();
     let refusals = [
         (
@@ -121,9 +121,9 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
 #[test]
 fn a_request_must_fit_its_account_and_wallet() {
     let mut ledger = TestLedger::funded();
-    let nobody = Uuid::from_u128(0xfff);
-    let account = strongroom_domain::AccountId(nobody);
-    let wallet = strongroom_domain::WalletId(nobody);
+    let unknown_id = Uuid::from_u128(0xfff);
+    let account = strongroom_domain::AccountId(unknown_id);
+    let wallet = strongroom_domain::WalletId(unknown_id);
     for account in [account, ETH_ACCOUNT] {
         let request = with_intent(&ledger, 1, |intent| {
             (intent.account, intent.fee_account) = (account, account);
@@ -184,22 +184,22 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
 }
 
 #[test]
-fn something_must_arrive_whatever_the_network_takes() {
+fn an_amount_that_includes_the_fee_must_exceed_the_max_fee() {
     let mut ledger = TestLedger::funded();
-    let with_its_fee = |amount| {
+    let subtracting_fee = |amount| {
         with_intent(&ledger, 1, |intent| {
             intent.amount = Amount::new(amount);
             intent.subtract_fee = true;
         })
     };
-    let nothing = with_its_fee(1_000);
-    let least = with_its_fee(1_001);
+    let nothing = subtracting_fee(1_000);
+    let least = subtracting_fee(1_001);
     ledger.refused(nothing, ErrorCode::MaxFee);
     ledger.execute(least).unwrap();
 }
 
 #[test]
-fn amounts_that_the_ledger_cannot_add_up_are_refused() {
+fn amounts_that_would_overflow_are_refused() {
     let mut ledger = TestLedger::funded();
     let request = with_intent(&ledger, 1, |intent| intent.amount = Amount::new(u128::MAX));
     // The amount is above every tier, so the policy refuses it before any sum can overflow.
@@ -213,32 +213,32 @@ fn amounts_that_the_ledger_cannot_add_up_are_refused() {
 #[test]
 fn only_an_initiator_can_request_a_transfer_and_only_once() {
     let mut ledger = TestLedger::funded();
-    let ask = |ledger: &TestLedger, n, initiator| Command::RequestTransfer {
+    let request = |ledger: &TestLedger, n, initiator| Command::RequestTransfer {
         intent: intent(n, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         initiator,
         expires_at: ledger.in_an_hour(),
     };
-    ledger.refused(ask(&ledger, 1, BEN), ErrorCode::RoleMissing);
-    ledger.refused(ask(&ledger, 1, AUDITOR), ErrorCode::RoleMissing);
-    ledger.execute(ask(&ledger, 1, INITIATOR)).unwrap();
+    ledger.refused(request(&ledger, 1, BEN), ErrorCode::RoleMissing);
+    ledger.refused(request(&ledger, 1, AUDITOR), ErrorCode::RoleMissing);
+    ledger.execute(request(&ledger, 1, INITIATOR)).unwrap();
     // A second transfer can't reuse the proposal ID.
-    ledger.refused(ask(&ledger, 2, INITIATOR), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, INITIATOR), ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_proposal_is_open_no_longer_than_the_policy_allows() {
     let mut ledger = TestLedger::funded();
-    let ask = |expires_at: Timestamp| Command::RequestTransfer {
+    let request = |expires_at: Timestamp| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         initiator: INITIATOR,
         expires_at,
     };
     let now = ledger.now;
-    ledger.refused(ask(now), ErrorCode::ProposalExpiry);
-    ledger.refused(ask(now.plus_seconds(86_401)), ErrorCode::ProposalExpiry);
-    ledger.execute(ask(now.plus_seconds(86_400))).unwrap();
+    ledger.refused(request(now), ErrorCode::ProposalExpiry);
+    ledger.refused(request(now.plus_seconds(86_401)), ErrorCode::ProposalExpiry);
+    ledger.execute(request(now.plus_seconds(86_400))).unwrap();
 }
 
 #[test]

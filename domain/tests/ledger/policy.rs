@@ -101,13 +101,13 @@ fn the_next_policy_must_be_valid_and_have_the_next_version() {
         let command = propose(&ledger, PROPOSAL, change);
         ledger.refused(command, ErrorCode::PolicyInvalid);
     }
-    let strangers = rule("strangers", Approvals { require: quorum(2, "nobody") });
-    let strangers = propose(&ledger, PROPOSAL, |policy| policy.rules.push(strangers));
-    ledger.refused(strangers, ErrorCode::QuorumUnmeetable);
+    let unmeetable = rule("strangers", Approvals { require: quorum(2, "nobody") });
+    let unmeetable = propose(&ledger, PROPOSAL, |policy| policy.rules.push(unmeetable));
+    ledger.refused(unmeetable, ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
-fn signers_hold_an_approved_transfer_to_the_present_allowlist() {
+fn signers_check_an_approved_transfer_against_the_current_allowlist() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -126,7 +126,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
 }
 
 #[test]
-fn an_asset_without_a_max_fee_or_confirmations_is_not_served() {
+fn withdrawals_need_a_max_fee_rule_and_deposits_a_confirmation_count() {
     let mut ledger = TestLedger::with_wallets();
     enact(&mut ledger, PROPOSAL, |policy| {
         policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::MaxFee(_)));
@@ -173,7 +173,7 @@ fn a_rule_cannot_select_a_label_that_only_another_network_has() {
 
 /// Otherwise an external address could pass for one of the institution's own wallets.
 #[test]
-fn a_destination_cannot_be_labeled_like_a_wallet_of_ours() {
+fn a_destination_cannot_be_labeled_like_an_internal_wallet() {
     let mut ledger = TestLedger::funded();
     for name in [format!("our wallet {LTC_WALLET}"), "own-address-in-the-successor".to_owned()] {
         let relabel =

@@ -51,7 +51,7 @@ enum Step {
     /// An attempt is found on chain under a different txid.
     Find(u8, u32),
     /// The user requests a withdrawal.
-    Ask(u8, bool, u128, UserId),
+    Request(u8, bool, u128, UserId),
     /// The user approves (`true`) or rejects a transfer.
     Vote(u8, UserId, bool),
     /// An approval in the first user's name, signed with the second user's key.
@@ -73,7 +73,7 @@ enum Step {
     Fail(u8),
     FailOnChain(u8, u32),
     /// Proposes one of the policies of [`other_policy`].
-    AskPolicy(u8),
+    ProposePolicy(u8),
     /// The user approves (`true`) or rejects the proposed policy.
     VoteOnPolicy(UserId, bool),
     EnactPolicy,
@@ -104,7 +104,7 @@ fn step() -> impl Strategy<Value = Step> {
         12 => n().prop_map(Step::Advance),
         6 => (n(), any::<bool>(), 0_u128..1_500_000,
             prop_oneof![5 => Just(INITIATOR), 2 => Just(ANN), 1 => Just(BEN)])
-            .prop_map(|(n, wallet, amount, initiator)| Step::Ask(n, wallet, amount, initiator)),
+            .prop_map(|(n, wallet, amount, initiator)| Step::Request(n, wallet, amount, initiator)),
         14 => (n(), user(), prop::bool::weighted(0.85))
             .prop_map(|(n, who, yes)| Step::Vote(n, who, yes)),
         2 => (n(), user(), user()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
@@ -121,15 +121,15 @@ fn step() -> impl Strategy<Value = Step> {
         1 => n().prop_map(Step::Finalize),
         2 => n().prop_map(Step::Fail),
         1 => (n(), attempt()).prop_map(|(n, attempt)| Step::FailOnChain(n, attempt)),
-        1 => (0_u8..3).prop_map(Step::AskPolicy),
+        1 => (0_u8..3).prop_map(Step::ProposePolicy),
         2 => (user(), any::<bool>()).prop_map(|(who, yes)| Step::VoteOnPolicy(who, yes)),
         2 => Just(Step::EnactPolicy),
         1 => Just(Step::CancelPolicy),
     ]
 }
 
-fn wallet(is_coins: bool) -> WalletId {
-    if is_coins { LTC_WALLET } else { ETH_WALLET }
+fn wallet(is_litecoin: bool) -> WalletId {
+    if is_litecoin { LTC_WALLET } else { ETH_WALLET }
 }
 
 fn vote_of(yes: bool) -> Vote {
@@ -209,7 +209,7 @@ fn expand(step: Step) -> Vec<Step> {
     if let Step::SeeAgain(coins, n, amount) = step {
         vec![Step::Revert(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
     } else if let Step::Pay(n, coins, amount) = step {
-        [vec![Step::Ask(n, coins, amount, INITIATOR)], vec![Step::Advance(n); 6]].concat()
+        [vec![Step::Request(n, coins, amount, INITIATOR)], vec![Step::Advance(n); 6]].concat()
     } else {
         vec![step]
     }
@@ -231,7 +231,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             Command::CreditDeposit { deposit, confirmations: 3 }
         }
         Step::Revert(coins, n) => Command::RevertDeposit { deposit: seen(wallet(coins), n, 1).0 },
-        Step::Ask(n, coins, amount, initiator) => Command::RequestTransfer {
+        Step::Request(n, coins, amount, initiator) => Command::RequestTransfer {
             intent: intent(n, wallet(coins), amount),
             proposal: transfer_proposal(n),
             initiator,
@@ -275,7 +275,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Finalize(n) => Command::FinalizeTransfer { transfer: transfer(n) },
         Step::Fail(n) => ledger.fail(n),
         Step::FailOnChain(n, attempt) => fail_on_chain(n, attempt),
-        Step::AskPolicy(which) => Command::Propose {
+        Step::ProposePolicy(which) => Command::Propose {
             proposal: POLICY_PROPOSAL,
             subject: Subject::PolicyChange(other_policy(ledger, which)),
             initiator: INITIATOR,
@@ -381,8 +381,8 @@ pub(crate) fn check_money(ledger: &TestLedger) {
 
 /// Returns a clone of [`TestLedger::funded`], which is built only once for all cases.
 fn funded() -> TestLedger {
-    static BOOK: OnceLock<TestLedger> = OnceLock::new();
-    BOOK.get_or_init(TestLedger::funded).clone()
+    static LEDGER: OnceLock<TestLedger> = OnceLock::new();
+    LEDGER.get_or_init(TestLedger::funded).clone()
 }
 
 /// Runs the steps on a funded ledger, checking the invariants after each command.
@@ -427,7 +427,7 @@ proptest! {
     #![proptest_config(fixed(part_or_all(96, 500)))]
 
     #[test]
-    fn no_order_of_commands_breaks_a_rule(steps in prop::collection::vec(step(), 1..120)) {
+    fn no_order_of_commands_breaks_an_invariant(steps in prop::collection::vec(step(), 1..120)) {
         let ledger = run(steps);
         let mut replayed = State::default();
         for recorded in &ledger.history {
@@ -442,7 +442,7 @@ proptest! {
     }
 
     #[test]
-    fn no_reports_invent_more_than_a_lightning_node_may_hold(
+    fn no_reports_raise_a_lightning_node_above_its_max_balance(
         steps in prop::collection::vec(lightning::step(), 1..40),
     ) {
         lightning::run(steps);
@@ -473,7 +473,7 @@ proptest! {
 /// Checks the generator's coverage: the properties above prove little unless the steps reach these
 /// states and events.
 #[test]
-fn the_random_steps_reach_every_end() {
+fn the_random_steps_reach_every_outcome() {
     use proptest::{strategy::ValueTree, test_runner::TestRunner};
     let mut runner = TestRunner::deterministic();
     let mut ends = BTreeSet::new();

@@ -15,7 +15,7 @@ fn change() -> OutPoint {
 }
 
 /// Returns a ledger with two confirmed transfers, of which the second spent the first one's change.
-fn book_with_spent_change() -> TestLedger {
+fn ledger_with_spent_change() -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
@@ -42,7 +42,7 @@ fn a_reserved_utxo_cannot_return_with_another_amount() {
 
 #[test]
 fn change_that_a_finalized_transfer_spent_does_not_return() {
-    let mut ledger = book_with_spent_change();
+    let mut ledger = ledger_with_spent_change();
     let funds =
         |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let before = funds(&ledger);
@@ -54,7 +54,7 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
 
 #[test]
 fn a_restored_reservation_cannot_take_a_free_utxo() {
-    let mut ledger = book_with_spent_change();
+    let mut ledger = ledger_with_spent_change();
     // The spent outpoint is reported as a deposit, which makes it a free UTXO. Restoring transfer
     // 2's reservation would then count it twice.
     let seen = DepositSeen { place: change().to_string(), ..seen(LTC_WALLET, 9, 5_000).1 };

@@ -96,7 +96,7 @@ fn committed() -> TestLedger {
 }
 
 /// Like [`committed`], with each wallet's on-chain balance recorded.
-pub(crate) fn looked_at() -> TestLedger {
+pub(crate) fn all_counted() -> TestLedger {
     let mut ledger = committed();
     for wallet in [LTC_WALLET, ETH_WALLET] {
         ledger.execute(Command::CountReserves(counted(&ledger, wallet, MONEY, 0))).unwrap();
@@ -106,7 +106,7 @@ pub(crate) fn looked_at() -> TestLedger {
 
 /// Like [`all_counted`], with a signature from each wallet's key.
 fn all_proven() -> TestLedger {
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     for wallet in [LTC_WALLET, ETH_WALLET] {
         ledger.execute(Command::ProveReserves(proven(&ledger, wallet))).unwrap();
     }
@@ -126,7 +126,7 @@ fn remarked(epoch: u32, user: UserId, remark: Remark) -> Remarked {
 
 /// Returns a ledger with one sealed and confirmed epoch, and one aborted epoch.
 pub(crate) fn sealed_and_aborted() -> TestLedger {
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     ledger.execute(seal(1, 1)).unwrap();
     ledger.execute(Command::RemarkReserves(remarked(1, AUDITOR, Remark::Confirmed))).unwrap();
@@ -137,7 +137,7 @@ pub(crate) fn sealed_and_aborted() -> TestLedger {
 }
 
 #[test]
-fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
+fn an_epoch_counts_the_balances_at_its_opening() {
     let mut ledger = TestLedger::with_officers();
     open(&mut ledger, 1);
     let before = epoch(&ledger).clone();
@@ -204,7 +204,7 @@ fn the_key_of_a_wallet_signs_once_for_all_its_assets() {
 }
 
 #[test]
-fn clients_read_a_tokens_contract_and_decimals() {
+fn an_epoch_lists_a_tokens_contract_and_decimals() {
     let mut ledger = with_a_token();
     ledger.execute(Command::CommitReserves(trees(&ledger))).unwrap();
     let assets = epoch(&ledger).assets();
@@ -218,7 +218,7 @@ fn clients_read_a_tokens_contract_and_decimals() {
 /// A reorg reverts a deposit of which 4 000 are locked for a withdrawal. The resulting overdraft
 /// isn't netted against the liabilities.
 #[test]
-fn what_a_client_owes_lowers_no_total() {
+fn an_overdraft_does_not_reduce_liabilities() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
@@ -263,7 +263,7 @@ fn the_trees_of_an_epoch_cannot_change() {
 }
 
 #[test]
-fn funds_beyond_the_log_never_count() {
+fn an_on_chain_surplus_does_not_count_as_reserves() {
     let mut ledger = committed();
     ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, 9 * MONEY, 0))).unwrap();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
@@ -273,7 +273,7 @@ fn funds_beyond_the_log_never_count() {
 }
 
 #[test]
-fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
+fn an_on_chain_shortfall_reduces_reserves() {
     let mut ledger = committed();
     let more = counted(&ledger, LTC_WALLET, 0, MONEY + 1);
     ledger.refused(Command::CountReserves(more), ErrorCode::ReservesState);
@@ -291,7 +291,7 @@ fn a_keys_signature_counts_for_one_epoch() {
     // A wallet can't be proven before its balance is counted.
     let first = proven(&ledger, LTC_WALLET);
     ledger.refused(Command::ProveReserves(first), ErrorCode::ReservesState);
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     let right = proven(&ledger, LTC_WALLET);
     for wrong in [
         Proven { epoch: 2, ..right.clone() },
@@ -312,7 +312,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     ledger.refused(seal(1, 0), ErrorCode::ReservesState);
     open(&mut ledger, 1);
     ledger.refused(seal(1, 2), ErrorCode::ReservesState);
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     ledger.refused(seal(1, 0), ErrorCode::ReservesState);
     ledger.refused(seal(2, 1), ErrorCode::ReservesState);
@@ -363,7 +363,7 @@ fn hidden_totals_cannot_be_guessed_from_what_is_published() {
 
 #[test]
 fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     ledger.refused(hide(1), ErrorCode::ReservesState);
 }
@@ -394,7 +394,7 @@ fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
 
 #[test]
 fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
-    let mut ledger = looked_at();
+    let mut ledger = all_counted();
     let remark = |user, remark| Command::RemarkReserves(remarked(1, user, remark));
     ledger.refused(remark(AUDITOR, Remark::Confirmed), ErrorCode::ReservesState);
     ledger.execute(seal(1, 2)).unwrap();
@@ -415,8 +415,8 @@ fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
 fn forged_steps_of_an_epoch_are_refused() {
     let mut ledger = committed();
     ledger.refused(seal(1, 0), ErrorCode::ReservesState);
-    let unlooked = counted(&ledger, LTC_WALLET, MONEY, MONEY + 1);
-    ledger.refused(Command::CountReserves(unlooked), ErrorCode::ReservesState);
+    let impossible_count = counted(&ledger, LTC_WALLET, MONEY, MONEY + 1);
+    ledger.refused(Command::CountReserves(impossible_count), ErrorCode::ReservesState);
     ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), ErrorCode::ReservesState);
     let reason = "nobody asked".to_owned();
     let aborted = Aborted { epoch: 1, user: AUDITOR, reason };
@@ -427,7 +427,7 @@ fn forged_steps_of_an_epoch_are_refused() {
 
 #[test]
 fn a_key_signs_for_an_epoch_its_liabilities_and_a_block() {
-    let ledger = looked_at();
+    let ledger = all_counted();
     let text = approval_message::reserve_proof(LOG, epoch(&ledger), LTC_WALLET).unwrap();
     same_text("reserve-proof.v1.txt", &text);
     let ledger = committed();

@@ -28,7 +28,7 @@ fn signed(certificate: &LogRolledBack, user: UserId) -> RollbackSignature {
 }
 
 #[test]
-fn a_log_goes_on_under_another_origin() {
+fn a_rollback_changes_the_logs_origin() {
     let mut ledger = TestLedger::initialized();
     for number in 1..=2 {
         let certificate = ledger.certificate(number, &[ANN, CAT]);
@@ -42,7 +42,7 @@ fn a_log_goes_on_under_another_origin() {
 }
 
 #[test]
-fn only_the_governance_quorum_lets_a_log_go_on() {
+fn a_rollback_requires_the_governance_quorum() {
     refused(|c| drop(c.signatures.pop()), ErrorCode::LogRollback);
     refused(|c| c.signatures.clear(), ErrorCode::LogRollback);
     refused(|c| c.signatures[1] = c.signatures[0].clone(), ErrorCode::ApproverNotInGroup);
@@ -56,8 +56,8 @@ fn only_the_governance_quorum_lets_a_log_go_on() {
 }
 
 #[test]
-fn a_certificate_is_valid_for_one_place_in_one_log() {
-    let again = |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
+fn a_certificate_is_valid_for_one_position_in_one_log() {
+    let sign_again = |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
     let changes: [&dyn Fn(&mut LogRolledBack); 5] = [
         &|c| c.rollback.number = 0,
         &|c| c.rollback.from.position = Position::new(2).unwrap(),
@@ -69,7 +69,7 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
         refused(
             |c| {
                 change(c);
-                again(c);
+                sign_again(c);
             },
             ErrorCode::LogRollback,
         );
@@ -90,7 +90,7 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
 
 /// The number must exceed that of every earlier rollback, so the skipped number 1 is refused too.
 #[test]
-fn a_number_that_was_given_up_is_not_used_again() {
+fn rollback_numbers_must_increase() {
     let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(3, &[ANN, BEN]);
     ledger.execute(Command::RollBackLog(certificate)).unwrap();

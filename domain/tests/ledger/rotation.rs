@@ -165,7 +165,7 @@ fn authorize(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
 }
 
 /// Builds the confirmation of transfer `n`, with the attempt's fee of 500 subtracted from `amount`.
-fn arrived(n: u8, amount: Amount) -> Command {
+fn confirm_rotation_transfer(n: u8, amount: Amount) -> Command {
     let Command::ConfirmTransfer { transfer, confirmed, .. } =
         confirm(n, 1, amount.units() - 500, None)
     else {
@@ -184,7 +184,7 @@ fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
     ledger.execute(broadcast(n, 1)).unwrap();
-    ledger.execute(arrived(n, amount)).unwrap();
+    ledger.execute(confirm_rotation_transfer(n, amount)).unwrap();
     amount
 }
 
@@ -239,7 +239,7 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
 }
 
 #[test]
-fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
+fn a_rotation_transfers_output_cannot_be_recorded_as_change() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let requested = rotation_transfer(&ledger, 1, LTC_WALLET);
@@ -247,7 +247,7 @@ fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
     ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
-    let Command::ConfirmTransfer { transfer, confirmed, .. } = arrived(1, amount) else {
+    let Command::ConfirmTransfer { transfer, confirmed, .. } = confirm_rotation_transfer(1, amount) else {
         unreachable!()
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
@@ -256,7 +256,7 @@ fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
         Command::ConfirmTransfer { transfer, confirmed, change },
         ErrorCode::InternalTransfer,
     );
-    ledger.execute(arrived(1, amount)).unwrap();
+    ledger.execute(confirm_rotation_transfer(1, amount)).unwrap();
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
         let steps = [authorize(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
         // The transfer confirms, is reverted by a reorg, and confirms again.
         let undone = Command::RevertTransfer { transfer: transfer(n) };
-        let ends = [arrived(n, amount), undone, arrived(n, amount)];
+        let ends = [confirm_rotation_transfer(n, amount), undone, confirm_rotation_transfer(n, amount)];
         for step in steps.into_iter().chain(ends) {
             ledger.execute(step).unwrap();
             balanced(&ledger);
@@ -343,7 +343,7 @@ fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
 }
 
 #[test]
-fn a_rotation_transfer_delivers_at_least_20_times_what_it_may_cost() {
+fn a_rotation_transfer_delivers_at_least_20_times_its_max_fee() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, max_fee) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
@@ -408,7 +408,7 @@ fn own_address(ledger: &mut TestLedger) -> Address {
 
 /// A late deposit of 20 999 is one unit too small for a rotation transfer at the approved max fee.
 #[test]
-fn what_rotation_transfers_leave_is_paid_out_after_an_ordinary_approval() {
+fn a_rotated_wallets_remainder_needs_an_ordinary_withdrawal() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     carry_out(&mut ledger, 1, LTC_WALLET);
@@ -450,8 +450,8 @@ fn a_wallet_cannot_get_another_successor() {
     let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 2, other), ErrorCode::WalletRotated);
     ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), ErrorCode::WalletRotated);
-    let dearer = Rotation { max_fee: Amount::new(2_000), ..rotation(LTC_WALLET) };
-    rotate(&mut ledger, 2, dearer);
+    let higher_max_fee = Rotation { max_fee: Amount::new(2_000), ..rotation(LTC_WALLET) };
+    rotate(&mut ledger, 2, higher_max_fee);
     assert_eq!(rotation_transfer(&ledger, 1, LTC_WALLET).intent.max_fee, Amount::new(2_000));
 }
 
@@ -473,7 +473,7 @@ fn a_successor_is_another_wallet_in_use_on_the_same_network() {
 }
 
 #[test]
-fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
+fn a_rotated_wallet_refuses_new_withdrawals_and_addresses() {
     let mut ledger = ready();
     ledger.approve_transfer(5, LTC_WALLET, 1_000);
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
@@ -500,7 +500,7 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
     let amount = attempts.request.intent.amount;
     ledger.execute(signed(1, 1)).unwrap();
-    ledger.execute(arrived(1, amount)).unwrap();
+    ledger.execute(confirm_rotation_transfer(1, amount)).unwrap();
     ledger.execute(retire.clone()).unwrap();
     assert!(ledger.execute(retire).unwrap().is_empty());
     let Key::Active(active) = &ledger.state.keys[&FROST_KEY] else { panic!() };
@@ -511,7 +511,7 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
 }
 
 #[test]
-fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
+fn a_token_balance_above_the_minimum_is_swept_in_full() {
     let mut ledger = ready();
     tokens::admit(&mut ledger, "treasury");
     tokens::receive(&mut ledger, 9, 1_000);
@@ -552,7 +552,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
 }
 
 #[test]
-fn a_rotation_transfer_is_nobodys_deposit() {
+fn a_rotation_transfer_cannot_be_recorded_as_a_deposit() {
     let mut ledger = ready();
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
     ledger
@@ -592,7 +592,7 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
 }
 
 #[test]
-fn approvers_read_where_everything_goes_and_who_pays() {
+fn the_approval_message_names_the_successor_and_the_fee_account() {
     let mut ledger = ready();
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
     let text = ledger.approval_message(

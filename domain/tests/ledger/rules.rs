@@ -20,16 +20,16 @@ use uuid::Uuid;
 const DAY: u64 = 86_400;
 
 /// Returns a per-client velocity limit over 24 hours, with the ID `a-day`.
-fn a_day(max: VelocityLimit) -> PolicyRule {
+fn daily_limit(max: VelocityLimit) -> PolicyRule {
     rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max })
 }
 
 fn two_a_day() -> PolicyRule {
-    a_day(VelocityLimit::Count { transfers: 2 })
+    daily_limit(VelocityLimit::Count { transfers: 2 })
 }
 
 /// Returns a funded ledger whose policy also contains `rules`.
-fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
+fn ledger_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.policy.rules.extend(rules);
     governance.quorums.policy = quorum(3, "treasury");
@@ -39,7 +39,7 @@ fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
 
 /// Requests transfer `n` and returns its events: three if the policy allows it, and two if the
 /// policy refuses it.
-fn ask(ledger: &mut TestLedger, n: u8, amount: u128) -> Vec<Event> {
+fn request_transfer(ledger: &mut TestLedger, n: u8, amount: u128) -> Vec<Event> {
     let request = ledger.request(n, LTC_WALLET, amount);
     ledger.execute(request).unwrap()
 }
@@ -77,7 +77,7 @@ pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -
 pub(crate) fn allowed_and_refused() -> TestLedger {
     let for_ether =
         |rule| PolicyRule { scope: Scope { assets: [ETH].into(), ..Scope::default() }, ..rule };
-    let mut ledger = book_with_rules([
+    let mut ledger = ledger_with_rules([
         two_a_day(),
         rule("until-one", Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 780 }),
         rule("all-wait", Delay { seconds: 60 }),
@@ -86,19 +86,19 @@ pub(crate) fn allowed_and_refused() -> TestLedger {
         for_ether(rule("only-ours", RuleEffect::OwnWallets)),
     ]);
     ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
-    ask(&mut ledger, 2, 1_000);
+    request_transfer(&mut ledger, 2, 1_000);
     ledger.approve(transfer_proposal(2), &[BEN, CAT]);
-    ask(&mut ledger, 3, 1_000);
-    refused_by(&ask(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
+    request_transfer(&mut ledger, 3, 1_000);
+    refused_by(&request_transfer(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
     ledger.wait(DAY + 7_200);
-    refused_by(&ask(&mut ledger, 5, 1_000), ErrorCode::Policy, "until-one");
+    refused_by(&request_transfer(&mut ledger, 5, 1_000), ErrorCode::Policy, "until-one");
     ledger
 }
 
 #[test]
 fn the_log_and_the_proposal_name_every_rule_that_applied() {
-    let mut ledger = book_with_rules([two_a_day()]);
-    let events = ask(&mut ledger, 1, 1_000);
+    let mut ledger = ledger_with_rules([two_a_day()]);
+    let events = request_transfer(&mut ledger, 1, 1_000);
     let Requested { decision, client, proposal, .. } = requested(&events);
     assert_eq!((client, proposal), (CLIENT, Some(transfer_proposal(1))));
     let rules = decision.rules();
@@ -107,22 +107,22 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
     }
     assert!(!rules.contains(&label("fee-eth")), "a rule that did not apply is not listed");
     let votes = ledger.state.proposals[&transfer_proposal(1)].votes().unwrap();
-    let Subject::Transfer(ProposedTransfer { rules: told, .. }) = &votes.opened.subject else {
+    let Subject::Transfer(ProposedTransfer { rules: proposal_rules, .. }) = &votes.opened.subject else {
         panic!()
     };
-    assert_eq!(*told, rules);
+    assert_eq!(*proposal_rules, rules);
     assert_eq!(votes.opened.quorums, decision.quorums);
 }
 
 #[test]
 fn a_refusal_is_recorded_with_the_rule_that_refused() {
     let mut ledger =
-        book_with_rules([a_day(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
-    refused_by(&ask(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
+        ledger_with_rules([daily_limit(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
+    refused_by(&request_transfer(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.is_empty());
     // A refused request doesn't count.
-    assert_eq!(ask(&mut ledger, 2, 999).len(), 3);
+    assert_eq!(request_transfer(&mut ledger, 2, 999).len(), 3);
 }
 
 #[test]
@@ -134,36 +134,36 @@ fn the_amounts_tier_decides_the_quorum() {
     };
     let measure = Measure::AssetAmount(LTC);
     let tiers = vec![tier(1_000, 2), tier(2_000, 3)];
-    let mut ledger = book_with_rules([rule("amounts", Tiers { measure, tiers })]);
+    let mut ledger = ledger_with_rules([rule("amounts", Tiers { measure, tiers })]);
     for (n, amount, after_two) in [(1, 1_000, "approved"), (2, 1_001, "awaiting-approval")] {
-        ask(&mut ledger, n, amount);
+        request_transfer(&mut ledger, n, amount);
         ledger.approve(transfer_proposal(n), &[BEN, CAT]);
         assert_eq!(ledger.state.transfers[&transfer(n)].name(), after_two);
     }
     ledger.approve(transfer_proposal(2), &[DAN]);
     assert_eq!(ledger.state.transfers[&transfer(2)].name(), "approved");
-    refused_by(&ask(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts (tiers): ");
+    refused_by(&request_transfer(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts (tiers): ");
 }
 
 /// Usage is counted in hourly buckets, so a request counts until its whole hour has left the
 /// window.
 #[test]
 fn a_request_stops_counting_a_window_after_its_hour() {
-    let mut ledger = book_with_rules([two_a_day()]);
+    let mut ledger = ledger_with_rules([two_a_day()]);
     let first = ledger.now;
-    assert_eq!(ask(&mut ledger, 1, 1_000).len(), 3);
+    assert_eq!(request_transfer(&mut ledger, 1, 1_000).len(), 3);
     ledger.wait(3_600);
-    assert_eq!(ask(&mut ledger, 2, 1_000).len(), 3);
-    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
+    assert_eq!(request_transfer(&mut ledger, 2, 1_000).len(), 3);
+    refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
     ledger.now = first.plus_seconds(DAY + 3_599);
-    refused_by(&ask(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
+    refused_by(&request_transfer(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
     ledger.now = first.plus_seconds(DAY + 3_600);
-    assert_eq!(ask(&mut ledger, 5, 1_000).len(), 3);
-    refused_by(&ask(&mut ledger, 6, 1_000), ErrorCode::Policy, "a-day");
+    assert_eq!(request_transfer(&mut ledger, 5, 1_000).len(), 3);
+    refused_by(&request_transfer(&mut ledger, 6, 1_000), ErrorCode::Policy, "a-day");
 }
 
 #[test]
-fn a_transfer_that_comes_to_nothing_stops_counting() {
+fn a_transfer_that_ends_unsigned_stops_counting() {
     // Canceled, rejected, stopped by a security officer, failed and expired.
     let ends: [&dyn Fn(&mut TestLedger); 5] = [
         &|ledger| {
@@ -192,35 +192,35 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         },
     ];
     for (n, end) in ends.iter().enumerate() {
-        let mut ledger = book_with_rules([two_a_day()]);
-        ask(&mut ledger, 1, 1_000);
-        ask(&mut ledger, 2, 1_000);
-        refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
+        let mut ledger = ledger_with_rules([two_a_day()]);
+        request_transfer(&mut ledger, 1, 1_000);
+        request_transfer(&mut ledger, 2, 1_000);
+        refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
         end(&mut ledger);
         let name = ledger.state.transfers[&transfer(1)].name();
-        assert_eq!(ask(&mut ledger, 4, 1_000).len(), 3, "end {n}: {name}");
+        assert_eq!(request_transfer(&mut ledger, 4, 1_000).len(), 3, "end {n}: {name}");
     }
 }
 
 #[test]
 fn a_confirmed_transfer_counts_for_the_whole_window() {
-    let mut ledger = book_with_rules([two_a_day()]);
+    let mut ledger = ledger_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
-    ask(&mut ledger, 2, 1_000);
-    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
+    request_transfer(&mut ledger, 2, 1_000);
+    refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 
 /// Only the server reports which signed transaction confirmed, so a signed withdrawal counts
 /// regardless of that report.
 #[test]
 fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
-    let mut ledger = book_with_rules([two_a_day()]);
+    let mut ledger = ledger_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
-    ask(&mut ledger, 2, 1_000);
+    request_transfer(&mut ledger, 2, 1_000);
     stuck::propose_and_approve(&mut ledger, 1, stuck::cancel_on_chain(1));
     ledger
         .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
@@ -228,16 +228,16 @@ fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
     ledger.execute(stuck::sign(1, 2)).unwrap();
     ledger.execute(stuck::canceled(1, 2, 800, Vec::new())).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "canceled-on-chain");
-    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
+    refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 
 #[test]
 fn later_payments_do_not_count_against_an_earlier_one() {
-    let mut ledger = book_with_rules([two_a_day()]);
+    let mut ledger = ledger_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(DAY);
     for n in [2, 3] {
-        ask(&mut ledger, n, 1_000);
+        request_transfer(&mut ledger, n, 1_000);
     }
     // The approval has expired by now, so check it with a signer's clock that is a day behind.
     let earlier = ledger.now.micros() - DAY * 1_000_000;
@@ -249,7 +249,7 @@ fn later_payments_do_not_count_against_an_earlier_one() {
 type Change<'a> = (&'a dyn Fn(&mut Policy), ErrorCode);
 
 #[test]
-fn signers_hold_approved_transfers_to_the_present_rules() {
+fn signers_check_approved_transfers_against_the_current_rules() {
     let forbids = |policy: &mut Policy| policy.rules.push(rule("no-more", RuleEffect::Forbid));
     let waits = |policy: &mut Policy| {
         policy.rules.push(rule("all-wait", Delay { seconds: 60 }));
@@ -259,7 +259,7 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
         policy.rules.push(rule("three-agree", Approvals { require }));
     };
     let limits =
-        |policy: &mut Policy| policy.rules.push(a_day(VelocityLimit::Count { transfers: 0 }));
+        |policy: &mut Policy| policy.rules.push(daily_limit(VelocityLimit::Count { transfers: 0 }));
     let changes: [Change; 4] = [
         (&forbids, ErrorCode::SignerPolicy),
         (&waits, ErrorCode::TimeLock),
@@ -267,7 +267,7 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
         (&limits, ErrorCode::SignerPolicy),
     ];
     for (change, code) in changes {
-        let mut ledger = book_with_rules([]);
+        let mut ledger = ledger_with_rules([]);
         ledger.start_signing(1, LTC_WALLET, 1_000);
         ledger.authorized(1, 1).unwrap();
         let command = tightened(&ledger, change);
@@ -278,7 +278,7 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
 
 #[test]
 fn a_longer_time_lock_counts_for_transfers_approved_before() {
-    let mut ledger = book_with_rules([]);
+    let mut ledger = ledger_with_rules([]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let wait = rule("all-wait", Delay { seconds: 60 });
     let command = tightened(&ledger, |policy| policy.rules.push(wait));
@@ -291,7 +291,7 @@ fn a_longer_time_lock_counts_for_transfers_approved_before() {
 
 #[test]
 fn a_new_destination_cools_off_once_its_policy_is_in_force() {
-    let mut ledger = book_with_rules([]);
+    let mut ledger = ledger_with_rules([]);
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     let network = Network::LITECOIN_REGTEST;
     let to = address("rltc1qnew");
@@ -309,7 +309,7 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     ledger.approve(proposal, &[BEN, CAT, DAN]);
     ledger.execute(Command::EnactPolicy { proposal }).unwrap();
     let in_force = ledger.now;
-    let ask = |ledger: &mut TestLedger, n| {
+    let request_transfer = |ledger: &mut TestLedger, n| {
         let mut intent = intent(n, LTC_WALLET, 1_000);
         intent.destination = to.clone();
         let expires_at = ledger.in_an_hour();
@@ -323,12 +323,12 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
             })
             .unwrap()
     };
-    refused_by(&ask(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known (allowlist): ");
+    refused_by(&request_transfer(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known (allowlist): ");
     ledger.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
-    refused_by(&ask(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
+    refused_by(&request_transfer(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
     ledger.now = in_force.plus_seconds(3_600);
-    assert_eq!(ask(&mut ledger, 3).len(), 3);
-    assert_eq!(self::ask(&mut ledger, 4, 1_000).len(), 3, "an existing destination has no cooling-off");
+    assert_eq!(request_transfer(&mut ledger, 3).len(), 3);
+    assert_eq!(self::request_transfer(&mut ledger, 4, 1_000).len(), 3, "an existing destination has no cooling-off");
 }
 
 /// Builds a current LTC price in US cents, signed by the policy's price source.
@@ -350,36 +350,36 @@ fn up_to_a_cent() -> PolicyRule {
 
 #[test]
 fn a_rule_about_values_refuses_without_a_current_price() {
-    let mut ledger = book_with_rules([up_to_a_cent()]);
+    let mut ledger = ledger_with_rules([up_to_a_cent()]);
     refused_by(
-        &ask(&mut ledger, 1, 1_000),
+        &request_transfer(&mut ledger, 1, 1_000),
         ErrorCode::AmountTier,
         "small (tiers): there is no price",
     );
     ledger.execute(quote(&ledger, 1)).unwrap();
     assert_eq!(
-        requested(&ask(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,
+        requested(&request_transfer(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,
         Amount::new(1)
     );
     ledger.wait(3_601);
-    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::AmountTier, "small (tiers): the price");
+    refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::AmountTier, "small (tiers): the price");
 }
 
 #[test]
 fn a_new_price_changes_nothing_for_approved_transfers() {
-    let mut ledger = book_with_rules([up_to_a_cent()]);
+    let mut ledger = ledger_with_rules([up_to_a_cent()]);
     ledger.execute(quote(&ledger, 1)).unwrap();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(10);
     ledger.execute(quote(&ledger, 100_000_000)).unwrap();
-    refused_by(&ask(&mut ledger, 2, 1_000), ErrorCode::AmountTier, "small");
+    refused_by(&request_transfer(&mut ledger, 2, 1_000), ErrorCode::AmountTier, "small");
     ledger.authorized(1, 1).unwrap();
 }
 
 /// A compromised server records a decision that differs from the result of evaluating the policy.
 #[test]
 fn a_forged_decision_is_refused() {
-    let mut ledger = book_with_rules([two_a_day(), up_to_a_cent()]);
+    let mut ledger = ledger_with_rules([two_a_day(), up_to_a_cent()]);
     ledger.execute(quote(&ledger, 1)).unwrap();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     let honest = decide(&ledger.state, request.clone(), ledger.now).unwrap();
@@ -405,7 +405,7 @@ fn a_forged_decision_is_refused() {
         assert!(ledger.forge(&request, &forged).is_err(), "change {n}");
     }
     for n in [2, 3] {
-        ask(&mut ledger, n, 1_000);
+        request_transfer(&mut ledger, n, 1_000);
     }
     assert!(ledger.forge(&request, &honest).is_err(), "decided before the limit was used up");
 }

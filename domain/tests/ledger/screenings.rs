@@ -38,7 +38,7 @@ const FRESH_S: u64 = 600;
 
 /// Returns a funded ledger with an enrolled compliance server. Compliance decisions need two
 /// approvals, and lifting a freeze needs three.
-pub(crate) fn book_with_compliance_server() -> TestLedger {
+pub(crate) fn ledger_with_compliance_server() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.compliance = quorum(2, "treasury");
     governance.quorums.release = quorum(3, "treasury");
@@ -57,8 +57,8 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
 }
 
 /// Returns a ledger in which every withdrawal and deposit must pass the Travel Rule check.
-pub(crate) fn book_with_travel_rule() -> TestLedger {
-    let mut ledger = book_with_compliance_server();
+pub(crate) fn ledger_with_travel_rule() -> TestLedger {
+    let mut ledger = ledger_with_compliance_server();
     require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     ledger
 }
@@ -117,7 +117,7 @@ fn is_pending_screening(ledger: &TestLedger, n: u8) -> bool {
 }
 
 /// Returns the amount locked in the Litecoin account.
-fn held(ledger: &TestLedger) -> u128 {
+fn locked_amount(ledger: &TestLedger) -> u128 {
     ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().units()
 }
 
@@ -141,7 +141,7 @@ fn signing(ledger: &mut TestLedger, n: u8) {
 /// Returns a ledger for the golden tests, with a screened withdrawal and a deposit that is pending
 /// screening.
 pub(crate) fn everything() -> TestLedger {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -150,12 +150,12 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn users_are_asked_only_once_every_check_is_clear() {
-    let mut ledger = book_with_travel_rule();
+fn approval_starts_only_once_every_check_is_clear() {
+    let mut ledger = ledger_with_travel_rule();
     require_check(&mut ledger, "trm", "service:trm".parse().unwrap());
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
-    assert!(is_pending_screening(&ledger, 1) && held(&ledger) > 0);
+    assert!(is_pending_screening(&ledger, 1) && locked_amount(&ledger) > 0);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about(1), ScreeningVerdict::Clear);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
@@ -168,7 +168,7 @@ fn users_are_asked_only_once_every_check_is_clear() {
 
 #[test]
 fn a_cleared_transfer_is_approved_and_signed_as_before() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
@@ -176,7 +176,7 @@ fn a_cleared_transfer_is_approved_and_signed_as_before() {
 /// A compromised server could withhold newer results or replay old ones.
 #[test]
 fn signers_refuse_results_that_are_missing_old_or_not_clear() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorized(transfer(1), 1, later).unwrap_err();
@@ -193,8 +193,8 @@ fn signers_refuse_results_that_are_missing_old_or_not_clear() {
 /// different details.
 #[test]
 fn a_result_counts_only_for_the_payment_that_compliance_saw() {
-    let mut ledger = book_with_travel_rule();
-    let mut shown = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
+    let mut shown = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
     let result = signed_by_server(&shown, shown.now, about(1), ScreeningVerdict::Clear);
@@ -206,7 +206,7 @@ fn a_result_counts_only_for_the_payment_that_compliance_saw() {
 /// must stop counting.
 #[test]
 fn responses_of_a_former_compliance_server_do_not_count() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, UserChange::RemoveServiceAccount { service_account: SERVER });
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
@@ -214,16 +214,16 @@ fn responses_of_a_former_compliance_server_do_not_count() {
 
 #[test]
 fn signers_require_a_check_that_was_added_after_the_approval() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     require_check(&mut ledger, "own", ScreeningCheck::Ownership);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
 }
 
 #[test]
-fn a_refusal_of_compliance_frees_what_was_set_aside() {
+fn a_screening_refusal_releases_the_hold() {
     for approved in [false, true] {
-        let mut ledger = book_with_travel_rule();
+        let mut ledger = ledger_with_travel_rule();
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
         ledger.refused(refuse(1), ErrorCode::TransferState);
         if approved {
@@ -234,14 +234,14 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
         }
         record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
         ledger.execute(refuse(1)).unwrap();
-        assert_eq!((ledger.state.transfers[&transfer(1)].name(), held(&ledger)), ("refused", 0));
+        assert_eq!((ledger.state.transfers[&transfer(1)].name(), locked_amount(&ledger)), ("refused", 0));
     }
 }
 
 /// Returns a ledger in which transfers that were pending screening have been refused, canceled and
 /// expired.
 pub(crate) fn ended() -> TestLedger {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(3, LTC_WALLET, 1_000)).unwrap();
     record_result(&mut ledger, about(3), ScreeningVerdict::Refuse);
     ledger.execute(refuse(3)).unwrap();
@@ -261,14 +261,14 @@ pub(crate) fn ended() -> TestLedger {
 
 #[test]
 fn an_uncleared_transfer_ends_by_expiry_or_by_its_initiator() {
-    assert_eq!(held(&ended()), 0);
+    assert_eq!(locked_amount(&ended()), 0);
 }
 
 /// Refuses results that were altered after signing, come from another author, concern an unknown
 /// transfer, are dated in the future or are replayed.
 #[test]
 fn only_the_compliance_server_responds_to_open_checks() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let right = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear);
     let ScreeningAuthor::Server { until, signed } = right.author.clone() else { unreachable!() };
@@ -320,8 +320,8 @@ fn only_the_compliance_server_responds_to_open_checks() {
 }
 
 #[test]
-fn the_compliance_server_and_its_officers_sign_whole_texts() {
-    let mut ledger = book_with_travel_rule();
+fn screening_messages_match_the_golden_files() {
+    let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let waiting = signed_by_server(
         &ledger,
@@ -333,7 +333,7 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
     let text =
         approval_message::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
     same_text("screening.v1.txt", &text);
-    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
     same_text(
         "approve-screening.v1.txt",
         &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
@@ -343,15 +343,15 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
 /// Returns a ledger with a proposal to clear a transfer manually, which has one of its two
 /// approvals.
 pub(crate) fn cleared_by_officers() -> TestLedger {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
     ledger.approve(proposal_id(1), &[BEN]);
     ledger
 }
 
 /// Builds proposal `n` to clear the Travel Rule check manually.
-fn by_hand(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
+fn propose_manual_clearance(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
     ask_officers(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
@@ -375,7 +375,7 @@ pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) 
 
 #[test]
 fn the_compliance_server_proposes_only_passkeys_of_officers() {
-    let ledger = book_with_compliance_server();
+    let ledger = ledger_with_compliance_server();
     let governance = ledger.state.governance.in_force().unwrap();
     let key = public(&key_of(Uuid::from_u128(0xc1)));
     let passkey = ApprovalKey::WebAuthn {
@@ -385,18 +385,18 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
         origin: "https://officers.example".to_owned(),
     };
     let add = |user, key: &ApprovalKey| UserChange::AddKey { user, key: key.clone() };
-    let may_ask =
-        |initiator, change| governance.may_ask(initiator, &Subject::Users(change)).is_ok();
-    assert!(may_ask(SERVER, add(COM, &passkey)));
-    assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is not a compliance officer");
-    assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
-    assert!(!may_ask(SERVER, UserChange::Remove { user: COM }));
-    assert!(!may_ask(COM, add(COM, &passkey)), "the role alone isn't enough");
+    let check_may_propose =
+        |initiator, change| governance.check_may_propose(initiator, &Subject::Users(change)).is_ok();
+    assert!(check_may_propose(SERVER, add(COM, &passkey)));
+    assert!(!check_may_propose(SERVER, add(OLA, &passkey)), "Ola is not a compliance officer");
+    assert!(!check_may_propose(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
+    assert!(!check_may_propose(SERVER, UserChange::Remove { user: COM }));
+    assert!(!check_may_propose(COM, add(COM, &passkey)), "the role alone isn't enough");
 }
 
 #[test]
-fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
-    let mut ledger = book_with_travel_rule();
+fn manual_clearance_needs_two_approvers_other_than_the_initiator() {
+    let mut ledger = ledger_with_travel_rule();
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {
@@ -405,13 +405,13 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     ledger
         .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
         .unwrap();
-    let Command::Propose { proposal, subject, expires_at, .. } = by_hand(&ledger, 1, about(1))
+    let Command::Propose { proposal, subject, expires_at, .. } = propose_manual_clearance(&ledger, 1, about(1))
     else {
         unreachable!()
     };
     let by_initiator = Command::Propose { proposal, subject, initiator: ANN, expires_at };
     ledger.refused(by_initiator, ErrorCode::RoleMissing);
-    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
     ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal_id(1), &[BEN]);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
@@ -427,15 +427,15 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
 }
 
 #[test]
-fn without_a_compliance_quorum_nobody_clears_by_hand() {
+fn manual_clearance_requires_a_compliance_quorum() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(by_hand(&ledger, 1, about(1)), ErrorCode::PolicyInvalid);
+    ledger.refused(propose_manual_clearance(&ledger, 1, about(1)), ErrorCode::PolicyInvalid);
 }
 
 #[test]
 fn a_clear_address_counts_for_its_own_client_only() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     let network = LTC.network();
     let address = address("rltc1qexchange");
     let about_address =
@@ -458,7 +458,7 @@ fn total(ledger: &TestLedger) -> u128 {
 
 #[test]
 fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     let before = total(&ledger);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
@@ -480,7 +480,7 @@ fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
 /// A different transaction can pay the same address in the replacement block.
 #[test]
 fn after_a_reorg_a_deposit_must_be_cleared_again() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
@@ -505,7 +505,7 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
 /// record a result in the officers' name.
 #[test]
 fn forged_screenings_are_refused() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let officers = ScreeningResult {
         author: ScreeningAuthor::Officers { proposal: proposal_id(1) },

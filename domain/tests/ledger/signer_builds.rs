@@ -141,7 +141,7 @@ fn an_attempt_under_way_survives_an_update() {
 }
 
 #[test]
-fn a_silent_signer_counts_only_while_the_list_is_empty() {
+fn a_signer_without_a_report_is_admitted_only_while_the_list_is_empty() {
     let mut ledger = TestLedger::initialized();
     change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_builds(&ledger.state, [&signer(1)]).unwrap_err();

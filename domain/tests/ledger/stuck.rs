@@ -115,7 +115,7 @@ fn proposal_id(n: u8) -> ProposalId {
 }
 
 /// Builds proposal `n`, which is numbered independently of the transfers.
-fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
+fn propose(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
     let expires_at = ledger.in_an_hour();
     Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
@@ -157,7 +157,7 @@ fn finalize(n: u8) -> Command {
 }
 
 pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subject) {
-    ledger.execute(ask(ledger, n, subject)).unwrap();
+    ledger.execute(propose(ledger, n, subject)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
@@ -180,7 +180,7 @@ fn balance(ledger: &TestLedger) -> &Balance {
 }
 
 /// Returns the total and the locked balance of the client's account in this wallet's asset.
-fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
+fn total_and_locked(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
     let active_account = ledger.state.accounts[&account].active().unwrap();
     (active_account.total.units(), active_account.locked().units())
@@ -255,7 +255,7 @@ pub(crate) fn attempts_expired() -> TestLedger {
 #[test]
 fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     let ledger = attempts_expired();
-    assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
+    assert_eq!((status(&ledger, 1), total_and_locked(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
     // An unsigned withdrawal needs no quorum to end this way.
@@ -292,15 +292,15 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
 /// Otherwise a compromised server could cite a real but unrelated transaction to release the funds
 /// of a withdrawal that is still valid.
 #[test]
-fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
+fn a_foreign_transaction_cannot_end_a_payment_on_tron() {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    let others = ask(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
+    let others = propose(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
     ledger.refused(others, ErrorCode::TransferState);
 }
 
 #[test]
-fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
+fn the_history_covers_every_recovery_event() {
     let events = history().into_iter().flat_map(|recorded| recorded.events);
     let kinds: BTreeSet<_> = events.map(|(_, event)| event.kind()).collect();
     for kind in [
@@ -334,7 +334,7 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
         ledger.refused(confirm_attempt(1, winner, None, fee, other), ErrorCode::WalletState);
         ledger.execute(confirm_attempt(1, winner, None, fee, change(1, winner, 7_000))).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
-        assert_eq!(held(&ledger, LTC_WALLET), (1_800_000 - 1_000 - fee, 0));
+        assert_eq!(total_and_locked(&ledger, LTC_WALLET), (1_800_000 - 1_000 - fee, 0));
     }
 }
 
@@ -345,7 +345,7 @@ fn a_payment_with_a_signed_attempt_never_fails() {
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
     ledger.refused(ledger.fail(1), ErrorCode::TransferState);
-    assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 2_000));
+    assert_eq!(total_and_locked(&ledger, LTC_WALLET), (1_800_000, 2_000));
 }
 
 #[test]
@@ -355,14 +355,14 @@ fn only_its_quorum_can_raise_a_payments_max_fee() {
         pay_and_broadcast(&mut ledger, n, wallet);
         ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
         // The max fee must be higher than before, and the policy must allow it.
-        ledger.refused(ask(&ledger, n, raise(n, 1_000)), ErrorCode::MaxFee);
-        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), ErrorCode::MaxFee);
-        ledger.execute(ask(&ledger, n, raise(n, 2_000))).unwrap();
+        ledger.refused(propose(&ledger, n, raise(n, 1_000)), ErrorCode::MaxFee);
+        ledger.refused(propose(&ledger, n, raise(n, 1_000_000)), ErrorCode::MaxFee);
+        ledger.execute(propose(&ledger, n, raise(n, 2_000))).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
         ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
-        assert_eq!(held(&ledger, wallet).1, 2_000);
+        assert_eq!(total_and_locked(&ledger, wallet).1, 2_000);
         ledger.approve(proposal_id(n), &[BEN]);
-        assert_eq!(held(&ledger, wallet).1, 3_000);
+        assert_eq!(total_and_locked(&ledger, wallet).1, 3_000);
         ledger.execute(pay(&ledger, n, 2, 1_500)).unwrap();
         assert_eq!(
             ledger.authorized(n, 2),
@@ -371,12 +371,12 @@ fn only_its_quorum_can_raise_a_payments_max_fee() {
         );
         ledger.execute(sign(n, 2)).unwrap();
         ledger.execute(confirm_attempt(n, 2, None, 1_400, Vec::new())).unwrap();
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 2_400, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 2_400, 0));
     }
 }
 
 /// Returns a ledger with the approved transfer 1, whose fee is subtracted from its amount.
-fn with_its_fee(wallet: WalletId, amount: u128) -> TestLedger {
+fn approved_with_subtracted_fee(wallet: WalletId, amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     let mut request = ledger.request(1, wallet, amount);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
@@ -387,22 +387,22 @@ fn with_its_fee(wallet: WalletId, amount: u128) -> TestLedger {
 }
 
 #[test]
-fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
+fn a_fee_bump_reduces_the_payout_if_the_fee_is_subtracted() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
-        let mut ledger = with_its_fee(wallet, 2_500);
+        let mut ledger = approved_with_subtracted_fee(wallet, 2_500);
         ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
         ledger.execute(sign(1, 1)).unwrap();
         // A CPFP child would spend other clients' change.
         let cpfp = authorize_return(&ledger, 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 300);
         ledger.refused(cpfp, ErrorCode::AttemptState);
-        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
+        ledger.refused(propose(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
-        assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
         ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(confirm_attempt(1, 2, None, 1_500, Vec::new())).unwrap();
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 2_500, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 2_500, 0));
     }
 }
 
@@ -428,14 +428,14 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     // This request locks the rest of the account's balance.
     ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
-    ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
+    ledger.execute(propose(&ledger, 1, raise(1, 2_000))).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     let last = ledger.vote(proposal_id(1), BEN, strongroom_domain::approval_message::Vote::Approve);
     ledger.refused(last, ErrorCode::AccountOverdraw);
 }
 
 #[test]
-fn a_canceled_payment_gives_back_all_but_the_fee() {
+fn a_canceled_payment_is_refunded_except_for_the_fee() {
     for (wallet, back) in [(LTC_WALLET, 9_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
@@ -450,7 +450,7 @@ fn a_canceled_payment_gives_back_all_but_the_fee() {
         ledger.refused(canceled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(canceled(1, 2, 800, utxos)).unwrap();
         assert_eq!(status(&ledger, 1), "canceled-on-chain");
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 800, 0));
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");
     }
@@ -465,22 +465,22 @@ fn a_canceled_payment_that_confirms_first_is_paid_once() {
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
     ledger.refused(canceled(1, 2, 900, Vec::new()), ErrorCode::TransferState);
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_450, 0));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_450, 0));
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
 }
 
 #[test]
-fn a_payment_that_no_signer_has_heard_of_cannot_be_canceled_on_chain() {
+fn a_payment_without_an_attempt_cannot_be_canceled_on_chain() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(ask(&ledger, 1, cancel_on_chain(1)), ErrorCode::TransferState);
+    ledger.refused(propose(&ledger, 1, cancel_on_chain(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.execute(ask(&ledger, 1, cancel_on_chain(1))).unwrap();
+    ledger.execute(propose(&ledger, 1, cancel_on_chain(1))).unwrap();
 }
 
 #[test]
-fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
+fn a_cancellation_fills_a_nonce_gap() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
@@ -491,7 +491,7 @@ fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
     assert_eq!(ledger.authorized(1, 2), Ok(()), "it has no recipient, so needs no quorum");
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 900, Vec::new())).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 900, 2_000));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 900, 2_000));
     let balance = balance(&ledger);
     assert!(balance.addresses().all(|(_, account)| account.released.is_empty()));
 }
@@ -506,12 +506,12 @@ fn signers_cancel_an_unsigned_payment_without_a_quorum() {
         ledger.refused(ledger.fail(1), ErrorCode::TransferState);
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(canceled(1, 2, 800, Vec::new())).unwrap();
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 800, 0));
     }
 }
 
 #[test]
-fn a_nonce_that_nobody_waits_for_is_released() {
+fn a_nonce_is_released_only_if_it_leaves_no_gap() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(ledger.fail(1)).unwrap();
@@ -530,19 +530,19 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         let utxos = if back > 0 { change(1, 1, back) } else { Vec::new() };
         let confirm = confirm_attempt(1, 1, None, 450, utxos);
         ledger.execute(confirm.clone()).unwrap();
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(undo(1)).unwrap();
         assert_eq!(status(&ledger, 1), "broadcast");
-        assert_eq!(held(&ledger, wallet), (1_800_000, 1_450), "the funds are locked again");
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000, 1_450), "the funds are locked again");
         if wallet == LTC_WALLET {
             assert_eq!(ledger.state.wallets[&wallet], before, "there is no change to spend");
         }
         // The approval is already used, so no new payment attempt can be authorized or signed.
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
-        ledger.refused(ask(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
+        ledger.refused(propose(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
         ledger.authorized(1, 1).unwrap_err();
         ledger.execute(confirm).unwrap();
-        assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
+        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(finalize(1)).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
         ledger.refused(undo(1), ErrorCode::TransferState);
@@ -578,7 +578,7 @@ fn the_institution_pays_a_higher_fee_after_a_reorg() {
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
     ledger.execute(undo(1)).unwrap();
     ledger.execute(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
     assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
@@ -587,26 +587,26 @@ fn the_institution_pays_a_higher_fee_after_a_reorg() {
 /// recipient more. The client is charged only the original total.
 #[test]
 fn the_institution_pays_a_higher_amount_after_a_reorg() {
-    let mut ledger = with_its_fee(ETH_WALLET, 1_900);
+    let mut ledger = approved_with_subtracted_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
         ledger.execute(pay(&ledger, 1, attempt, fee)).unwrap();
         ledger.execute(sign(1, attempt)).unwrap();
     }
     ledger.execute(confirm_attempt(1, 2, None, 300, Vec::new())).unwrap();
     ledger.execute(undo(1)).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000, 1_300));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000, 1_300));
     let mut first = confirm_attempt(1, 1, None, 400, Vec::new());
     let Command::ConfirmTransfer { confirmed, .. } = &mut first else { unreachable!() };
     confirmed.paid = Amount::new(1_400);
     ledger.execute(first).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_300, 0));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_300, 0));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
 }
 
 /// A second reorg restores only what the client was charged. The excess fee that the institution
 /// covered goes back to the institution.
 #[test]
-fn the_client_does_not_get_what_the_institution_paid() {
+fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
@@ -614,7 +614,7 @@ fn the_client_does_not_get_what_the_institution_paid() {
     for (attempt, fee) in [(1, 500), (2, 600)] {
         ledger.execute(confirm_attempt(1, attempt, None, fee, Vec::new())).unwrap();
         ledger.execute(undo(1)).unwrap();
-        assert_eq!(held(&ledger, ETH_WALLET), (1_800_000, 1_500), "after attempt {attempt}");
+        assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000, 1_500), "after attempt {attempt}");
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
     }
 }
@@ -632,11 +632,11 @@ fn a_quorum_can_cancel_a_reverted_payment() {
     assert_eq!(ledger.authorized(1, 2), Ok(()));
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 800, Vec::new())).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 800, 0));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 800, 0));
 }
 
 #[test]
-fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
+fn a_quorum_ends_a_payment_whose_nonce_a_foreign_transaction_used() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
@@ -647,15 +647,15 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
         excluded(1, "0x12".to_owned(), Vec::new()),
         excluded(3, txid(9).to_string(), Vec::new()),
     ] {
-        ledger.refused(ask(&ledger, 1, wrong), ErrorCode::TransferState);
+        ledger.refused(propose(&ledger, 1, wrong), ErrorCode::TransferState);
     }
-    ledger.execute(ask(&ledger, 1, foreign())).unwrap();
+    ledger.execute(propose(&ledger, 1, foreign())).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     assert_eq!(status(&ledger, 1), "broadcast", "one approval is not enough");
     ledger.approve(proposal_id(1), &[BEN]);
     assert_eq!(status(&ledger, 1), "failed");
     assert_eq!(
-        held(&ledger, ETH_WALLET),
+        total_and_locked(&ledger, ETH_WALLET),
         (1_800_000, 2_000),
         "only the second payment holds money"
     );
@@ -668,7 +668,7 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
 }
 
 #[test]
-fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
+fn a_quorum_ends_a_payment_whose_utxos_a_foreign_transaction_spent() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let utxos =
@@ -678,19 +678,19 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     let other = before.free.keys().next().unwrap().clone();
     for wrong in [Vec::new(), vec![other]] {
         ledger.refused(
-            ask(&ledger, 1, excluded(1, txid(9).to_string(), wrong)),
+            propose(&ledger, 1, excluded(1, txid(9).to_string(), wrong)),
             ErrorCode::WalletReserved,
         );
     }
     propose_and_approve(&mut ledger, 1, excluded(1, txid(9).to_string(), lost));
     assert_eq!(status(&ledger, 1), "failed");
-    assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 0));
+    assert_eq!(total_and_locked(&ledger, LTC_WALLET), (1_800_000, 0));
     let Funds::Utxos(after) = utxos(&ledger) else { unreachable!() };
     assert_eq!(after.free, before.free, "the spent UTXOs are not released");
 }
 
 #[test]
-fn payments_skip_nonces_that_others_have_used() {
+fn payments_skip_nonces_that_foreign_transactions_used() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     propose_and_approve(&mut ledger, 1, skipping(1, 5));
@@ -722,7 +722,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     assert_eq!(authorized.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 4_500, Vec::new())).unwrap();
-    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
     assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 4_500));
 }

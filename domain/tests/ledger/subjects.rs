@@ -11,7 +11,7 @@ use crate::{
     institution::no_signature,
     ledger::*,
     names::*,
-    screenings::{SERVER, book_with_compliance_server},
+    screenings::{SERVER, ledger_with_compliance_server},
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp, approval_message,
@@ -61,7 +61,7 @@ fn sealed(at: Timestamp, until: Timestamp) -> Command {
 
 /// Returns a ledger with every event about personal data.
 pub(crate) fn everything() -> TestLedger {
-    let mut ledger = book_with_compliance_server();
+    let mut ledger = ledger_with_compliance_server();
     ledger.wait(1);
     ledger.execute(signed(erased(ledger.now, &[Purpose::Contact]))).unwrap();
     let deferred = ErasureDeferred {
@@ -91,7 +91,7 @@ fn a_day_of_the_access_log_is_sealed_once_and_when_it_is_over() {
 }
 
 #[test]
-fn the_log_says_what_must_be_erased_again_after_a_restore() {
+fn the_log_lists_what_must_be_erased_again_after_a_restore() {
     let ledger = everything();
     let erased: Vec<_> =
         ledger.state.subjects.erased().map(|(subject, purpose, _)| (subject, purpose)).collect();
@@ -100,7 +100,7 @@ fn the_log_says_what_must_be_erased_again_after_a_restore() {
 }
 
 #[test]
-fn the_compliance_server_signs_a_whole_text_about_personal_data() {
+fn the_personal_data_message_matches_the_golden_file() {
     let ledger = everything();
     let text = approval_message::personal_data(LOG, &erased(ledger.now, &[Purpose::Contact]));
     same_text("personal-data.v1.txt", &text);
@@ -109,7 +109,7 @@ fn the_compliance_server_signs_a_whole_text_about_personal_data() {
 /// Otherwise the log would reveal to every reader that the data subject was under investigation.
 #[test]
 fn an_erased_case_is_never_in_the_log() {
-    let mut ledger = book_with_compliance_server();
+    let mut ledger = ledger_with_compliance_server();
     ledger.refused(
         signed(erased(ledger.now, &[Purpose::Contact, Purpose::Case])),
         ErrorCode::SubjectInvalid,
@@ -118,8 +118,8 @@ fn an_erased_case_is_never_in_the_log() {
 
 /// Repeating the newest erasure has no effect. Older, empty and unsigned records are refused.
 #[test]
-fn only_the_compliance_server_has_an_erasure_recorded() {
-    let mut ledger = book_with_compliance_server();
+fn only_the_compliance_server_can_record_an_erasure() {
+    let mut ledger = ledger_with_compliance_server();
     ledger.wait(60);
     let first = ledger.now;
     let earlier = ledger.now.plus_seconds(1);

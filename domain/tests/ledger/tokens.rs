@@ -41,7 +41,7 @@ fn token_account() -> AccountId {
 }
 
 /// Returns a funded ledger whose policy admits USDC.
-fn admitting() -> TestLedger {
+fn ledger_with_usdc() -> TestLedger {
     let mut ledger = TestLedger::funded();
     admit(&mut ledger, "board");
     ledger
@@ -71,7 +71,7 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
 }
 
 /// Returns USDC deposit `n`, as a node reports it.
-fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
+fn token_deposit(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (_, usual) = seen(ETH_WALLET, n, amount);
     let seen = DepositSeen {
         account: token_account(),
@@ -84,7 +84,7 @@ fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
 
 /// Records and credits USDC deposit `n`.
 pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {
-    let (deposit, seen) = arrived(n, amount);
+    let (deposit, seen) = token_deposit(n, amount);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
@@ -105,7 +105,7 @@ fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Com
 
 /// Returns a ledger with a deposit of 1 000 USDC base units and a signed withdrawal of 250.
 fn sent() -> TestLedger {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
@@ -116,7 +116,7 @@ fn sent() -> TestLedger {
 }
 
 /// Returns an account's total and locked balance.
-fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
+fn total_and_locked(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
     let active_account = ledger.state.accounts[&account].active().unwrap();
     (active_account.total.units(), active_account.locked().units())
 }
@@ -130,11 +130,11 @@ fn wallet(ledger: &TestLedger) -> AssetAmounts {
 
 #[test]
 fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     receive(&mut ledger, 10, 1);
-    assert_eq!(has(&ledger, token_account()), (1_001, 0));
-    assert_eq!(has(&ledger, ETH_ACCOUNT), (1_800_000, 0));
+    assert_eq!(total_and_locked(&ledger, token_account()), (1_001, 0));
+    assert_eq!(total_and_locked(&ledger, ETH_ACCOUNT), (1_800_000, 0));
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
@@ -155,8 +155,8 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
 }
 
 #[test]
-fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
-    let (deposit, seen) = arrived(9, 1_000);
+fn a_deposit_of_an_unadmitted_token_is_refused() {
+    let (deposit, seen) = token_deposit(9, 1_000);
     TestLedger::funded().refused(Command::SeeDeposit { deposit, seen }, ErrorCode::TokenUnknown);
 }
 
@@ -165,19 +165,19 @@ fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
 fn a_token_and_its_fee_are_paid_by_two_accounts() {
     let mut ledger = sent();
     assert_eq!(
-        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        (total_and_locked(&ledger, token_account()), total_and_locked(&ledger, ETH_ACCOUNT)),
         ((1_000, 250), (1_800_000, 1_000))
     );
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
     assert_eq!(
-        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        (total_and_locked(&ledger, token_account()), total_and_locked(&ledger, ETH_ACCOUNT)),
         ((750, 0), (1_799_600, 0))
     );
     let left = AssetAmounts::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
     assert_eq!(wallet(&ledger), left);
     ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(
-        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        (total_and_locked(&ledger, token_account()), total_and_locked(&ledger, ETH_ACCOUNT)),
         ((1_000, 250), (1_800_000, 400))
     );
 }
@@ -187,7 +187,7 @@ fn a_failed_payment_of_a_token_costs_only_its_fee() {
     let mut ledger = sent();
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(
-        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        (total_and_locked(&ledger, token_account()), total_and_locked(&ledger, ETH_ACCOUNT)),
         ((1_000, 0), (1_799_700, 0))
     );
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_000));
@@ -195,7 +195,7 @@ fn a_failed_payment_of_a_token_costs_only_its_fee() {
 
 #[test]
 fn only_the_account_that_the_policy_names_pays_fees_for_others() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
@@ -235,7 +235,7 @@ fn a_frozen_client_pays_no_fees_for_others() {
 /// The fee can't be subtracted from a token amount either.
 #[test]
 fn a_token_is_not_paid_to_its_own_contract() {
-    let mut ledger = admitting();
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     let to_contract = |intent| Intent { destination: address(&CONTRACT.to_lowercase()), ..intent };
     ledger.refused(pay(&ledger, 1, to_contract), ErrorCode::DestinationRejects);
@@ -244,8 +244,8 @@ fn a_token_is_not_paid_to_its_own_contract() {
 }
 
 #[test]
-fn signers_refuse_a_token_that_was_closed_since() {
-    let mut ledger = admitting();
+fn signers_refuse_a_token_that_was_closed_after_approval() {
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
@@ -255,13 +255,13 @@ fn signers_refuse_a_token_that_was_closed_since() {
     });
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
-    assert_eq!(has(&ledger, token_account()).0, 1_005, "deposits are still credited");
+    assert_eq!(total_and_locked(&ledger, token_account()).0, 1_005, "deposits are still credited");
 }
 
 /// Reconciliation has found less of the token on chain than the ledger records.
 #[test]
-fn a_token_is_not_credited_while_its_wallet_lacks_some() {
-    let mut ledger = admitting();
+fn a_token_is_not_credited_while_its_wallet_has_a_shortfall() {
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     let recorded = Amount::new(1_000);
     let chain = Amount::new(990);
@@ -277,15 +277,15 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     };
     let discrepancy = DiscrepancyFound { kind, owner: ANN, ..balance_discrepancy(1, 15) };
     ledger.execute(Command::FindDiscrepancy(discrepancy)).unwrap();
-    let (deposit, seen) = arrived(10, 1_000);
+    let (deposit, seen) = token_deposit(10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.refused(credit, ErrorCode::DiscrepancyState);
 }
 
 #[test]
-fn approvers_read_the_whole_contract_and_who_pays_the_network() {
-    let mut ledger = admitting();
+fn the_approval_message_names_the_contract_and_the_fee_account() {
+    let mut ledger = ledger_with_usdc();
     receive(&mut ledger, 9, 1_000);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
     let text = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);
@@ -301,7 +301,7 @@ fn approvers_read_the_whole_contract_and_who_pays_the_network() {
 }
 
 #[test]
-fn approvers_of_a_policy_read_whose_account_pays_for_others() {
+fn a_policys_approval_message_names_the_gas_station_account() {
     let mut ledger = TestLedger::funded();
     let network = ETH.network();
     let account = ETH_ACCOUNT;
@@ -318,7 +318,7 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
 }
 
 #[test]
-fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
+fn a_max_fee_approval_message_names_the_token_and_the_fee_account() {
     let mut ledger = sent();
     let raise = RaiseMaxFee { transfer: transfer(1), max_fee: Amount::new(2_000) }.into();
     ledger.execute(propose(&ledger, 1, raise)).unwrap();
@@ -335,7 +335,7 @@ fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
 fn a_wallet_holds_what_is_owed_in_each_asset() {
     let mut ledger = sent();
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
-    let owed = has(&ledger, token_account()).0 + has(&ledger, ETH_ACCOUNT).0;
+    let owed = total_and_locked(&ledger, token_account()).0 + total_and_locked(&ledger, ETH_ACCOUNT).0;
     assert_eq!(
         ledger.debit_balance(LedgerAccount::Custody(ETH_WALLET)),
         i128::try_from(owed).unwrap()

@@ -13,7 +13,7 @@ use crate::{
     ledger::*,
     names::*,
     screenings::{
-        ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_result,
+        ask_by_compliance, ledger_with_compliance_server, ledger_with_travel_rule, sign_result,
         signed_by_server,
     },
 };
@@ -58,7 +58,7 @@ fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> C
 /// Returns a ledger with an admitted counterparty VASP, and a deposit of 5 000 that is held for
 /// return to [`SENDER`].
 fn returned() -> (TestLedger, DepositId) {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -91,7 +91,7 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
 }
 
 #[test]
-fn a_held_deposit_can_only_go_where_officers_said() {
+fn a_held_deposit_can_only_go_to_the_approved_address() {
     let (mut ledger, deposit) = returned();
     let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
@@ -133,7 +133,7 @@ fn a_payment_of_a_held_deposit_ends_if_it_is_redirected() {
 /// the state no longer records its sender, who could be on a sanctions list. Redirecting it
 /// therefore needs the larger quorum that lifts freezes.
 #[test]
-fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
+fn redirecting_a_finalized_deposit_needs_the_release_quorum() {
     let (mut ledger, first) = returned();
     // Crediting a deposit with this many confirmations finalizes the first one.
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
@@ -150,7 +150,7 @@ fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
 }
 
 #[test]
-fn a_held_deposit_is_taken_back_by_a_reorg() {
+fn a_held_deposit_is_reverted_by_a_reorg() {
     let (mut ledger, deposit) = returned();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
@@ -159,27 +159,27 @@ fn a_held_deposit_is_taken_back_by_a_reorg() {
 
 #[test]
 fn a_held_deposit_cannot_return_in_another_asset() {
-    let mut ledger = book_with_travel_rule();
+    let mut ledger = ledger_with_travel_rule();
     crate::tokens::admit(&mut ledger, "treasury");
     let (deposit, native) = seen(ETH_WALLET, 9, 5_000);
     let asset = crate::tokens::usdc();
     let account = AccountId::derive(CLIENT, asset);
     let token = strongroom_domain::deposit::DepositSeen { account, asset, ..native.clone() };
-    let ask_to_hold = |ledger: &mut TestLedger, n, seen| {
+    let credit_and_hold = |ledger: &mut TestLedger, n, seen| {
         ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
         ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
         ledger.execute(hold_deposit(ledger, n, deposit, "0xExchange")).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
         ledger.execute(ledger.vote(proposal_id(n), BEN, Vote::Approve))
     };
-    ask_to_hold(&mut ledger, 2, native).unwrap();
+    credit_and_hold(&mut ledger, 2, native).unwrap();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().code, ErrorCode::DepositState);
+    assert_eq!(credit_and_hold(&mut ledger, 3, token).unwrap_err().code, ErrorCode::DepositState);
 }
 
 #[test]
-fn officers_read_who_gets_names_and_where_a_deposit_goes() {
-    let mut ledger = book_with_travel_rule();
+fn counterparty_and_hold_messages_match_the_golden_files() {
+    let mut ledger = ledger_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
     let text = ledger.approval_message(proposal_id(1), BEN, Vote::Approve);
@@ -217,7 +217,7 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
 }
 
 /// Builds a signed screening result stating that the client controls the address [`SENDER`].
-fn own(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
+fn ownership_result(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
     let network = LTC.network();
     let address = address(SENDER);
     let about = ScreeningSubject::Address { network, address, client: CLIENT };
@@ -228,7 +228,7 @@ fn own(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
 
 #[test]
 fn an_address_is_a_clients_own_only_with_a_recent_proof() {
-    let mut ledger = book_with_compliance_server();
+    let mut ledger = ledger_with_compliance_server();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     policy.compliance = Some(ComplianceRules {
@@ -254,10 +254,10 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
             signature: "H3…".to_owned(),
         })
     };
-    ledger.refused(own(&ledger, None), ErrorCode::ScreeningInvalid);
-    ledger.execute(own(&ledger, proof())).unwrap();
+    ledger.refused(ownership_result(&ledger, None), ErrorCode::ScreeningInvalid);
+    ledger.execute(ownership_result(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);
-    ledger.refused(own(&ledger, proof()), ErrorCode::ScreeningInvalid);
+    ledger.refused(ownership_result(&ledger, proof()), ErrorCode::ScreeningInvalid);
     let text =
         approval_message::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);

@@ -60,9 +60,9 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
 }
 
 #[test]
-fn approvers_are_told_what_is_unusual() {
+fn a_proposal_flags_a_first_payment_and_a_largest_amount() {
     let mut ledger = TestLedger::with_officers();
-    let told = |ledger: &TestLedger, n: u8| {
+    let anomalies = |ledger: &TestLedger, n: u8| {
         let votes = ledger.state.proposals[&transfer_proposal(n)].votes().unwrap().clone();
         match votes.opened.subject {
             Subject::Transfer(ProposedTransfer { unusual, .. }) => unusual,
@@ -70,7 +70,7 @@ fn approvers_are_told_what_is_unusual() {
         }
     };
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(told(&ledger, 1), [TransferAnomaly::FirstPayment]);
+    assert_eq!(anomalies(&ledger, 1), [TransferAnomaly::FirstPayment]);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
@@ -80,6 +80,6 @@ fn approvers_are_told_what_is_unusual() {
     ] {
         let request = ledger.request(n, LTC_WALLET, amount);
         ledger.execute(request).unwrap();
-        assert_eq!(told(&ledger, n), expected);
+        assert_eq!(anomalies(&ledger, n), expected);
     }
 }

@@ -21,12 +21,12 @@ const PART: u64 = 20_000;
 type Part = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Generates a valid log in which each entry has a command and two events.
-struct Growing {
+struct LogGenerator {
     position: Position,
     prev: Digest,
 }
 
-impl Growing {
+impl LogGenerator {
     fn part(&mut self) -> Part {
         (0..PART).map(|_| self.entry()).collect()
     }
@@ -54,7 +54,7 @@ impl Growing {
 
 /// Returns the total time that `check` takes over a newly generated log.
 fn over_the_log(mut check: impl FnMut(&[u8], &[u8])) -> Duration {
-    let mut log = Growing { position: Position::START, prev: Digest::ZERO };
+    let mut log = LogGenerator { position: Position::START, prev: Digest::ZERO };
     let mut spent = Duration::ZERO;
     for _ in 0..ENTRIES / PART {
         let part = log.part();
@@ -106,7 +106,7 @@ fn verification(c: &mut Criterion) {
 /// Prints the speed of verification relative to plain hashing. The measurements alternate over the
 /// same parts, so that noise affects them equally.
 fn ratio(_: &mut Criterion) {
-    let mut log = Growing { position: Position::START, prev: Digest::ZERO };
+    let mut log = LogGenerator { position: Position::START, prev: Digest::ZERO };
     let mut chain = HashChain::start();
     let mut bare = Duration::ZERO;
     let mut verified = Duration::ZERO;

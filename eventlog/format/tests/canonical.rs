@@ -44,7 +44,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_byte_is_refused_or_means_something_else(
+    fn a_changed_byte_is_refused_or_gives_another_entry(
         entry in entries(), at in any::<prop::sample::Index>(), change in 1..=u8::MAX,
     ) {
         let mut bytes = entry.encode().unwrap();
@@ -57,7 +57,7 @@ proptest! {
     }
 
     #[test]
-    fn an_added_or_lost_byte_is_refused_or_means_something_else(
+    fn an_added_or_removed_byte_is_refused_or_gives_another_entry(
         entry in entries(), at in any::<prop::sample::Index>(), byte: Option<u8>,
     ) {
         let mut bytes = entry.encode().unwrap();
@@ -81,7 +81,7 @@ proptest! {
     }
 
     #[test]
-    fn a_hash_and_a_time_have_one_text(hash: [u8; 32], micros in 0..=Timestamp::MAX.micros()) {
+    fn digests_and_timestamps_have_a_canonical_string_form(hash: [u8; 32], micros in 0..=Timestamp::MAX.micros()) {
         let (hash, time) = (Digest(hash), Timestamp::from_micros(micros));
         prop_assert_eq!(hash.to_string().parse(), Ok(hash));
         prop_assert_eq!(time.to_string().parse(), Ok(time));
@@ -102,7 +102,7 @@ fn sample() -> Entry {
 }
 
 #[test]
-fn every_other_spelling_is_refused() {
+fn non_canonical_encodings_are_refused() {
     let good = String::from_utf8(sample().encode().unwrap()).unwrap();
     assert_eq!(Entry::parse(good.as_bytes()), Ok(sample()));
     let spellings = [

@@ -139,16 +139,16 @@ fn each_kind_of_corruption_has_its_own_error() {
     assert!(matches!(error, ChainError::PayloadMismatch { position, .. } if position == at(3)));
     let error = corrupt(|log| log[2].payload[0] = b'{');
     assert!(matches!(error, ChainError::Payload { position, .. } if position == at(3)));
-    let error = corrupt(|log| change(log, 1, "person:", "nobody:"));
+    let error = corrupt(|log| replace_in_entry(log, 1, "person:", "nobody:"));
     assert!(matches!(error, ChainError::PrevMismatch { position, .. } if position == at(3)));
-    let error = corrupt(|log| change(log, 1, "person:", "person "));
+    let error = corrupt(|log| replace_in_entry(log, 1, "person:", "person "));
     assert!(matches!(error, ChainError::Malformed { position, .. } if position == at(2)));
-    let error = corrupt(|log| change(log, 4, "2026-11-23", "2026-11-21"));
+    let error = corrupt(|log| replace_in_entry(log, 4, "2026-11-23", "2026-11-21"));
     assert!(matches!(error, ChainError::TimeBackwards { position, .. } if position == at(5)));
 }
 
 /// Replaces `from` with `to` in the encoded entry at `index` (zero-based).
-fn change(log: &mut [RawEntry], index: usize, from: &str, to: &str) {
+fn replace_in_entry(log: &mut [RawEntry], index: usize, from: &str, to: &str) {
     let entry = String::from_utf8(log[index].entry.clone()).unwrap();
     assert!(entry.contains(from));
     log[index].entry = entry.replace(from, to).into_bytes();
@@ -192,7 +192,7 @@ fn the_auditors_scripts_find_each_kind_of_corruption() {
         (|log| log.swap(1, 3), "entry 2: position is 4"),
         (|log| log.insert(2, log[1].clone()), "entry 3: position is 2"),
         (|log| log[2].payload[4] ^= 1, "entry 3: payload"),
-        (|log| change(log, 1, "person:", "nobody:"), "entry 3: prev"),
+        (|log| replace_in_entry(log, 1, "person:", "nobody:"), "entry 3: prev"),
     ];
     for (corruption, expected) in corruptions {
         let mut log = pairs();
@@ -203,7 +203,7 @@ fn the_auditors_scripts_find_each_kind_of_corruption() {
         }
     }
     let mut log = pairs();
-    change(&mut log, 1, ",\"time\"", ", \"time\"");
+    replace_in_entry(&mut log, 1, ",\"time\"", ", \"time\"");
     let (is_ok, text) = python("check_log.py", &log);
     assert!(!is_ok && text.contains("entry 2: not canonical"), "{text}");
 }

@@ -125,16 +125,16 @@ fn this_crate_writes_the_golden_files() {
 }
 
 #[test]
-fn the_golden_checkpoint_counts() {
-    let counting =
+fn the_golden_checkpoint_satisfies_the_witness_policy() {
+    let witnessed =
         POLICY.parse::<WitnessPolicy>().unwrap().witnessed_checkpoint(&golden_note()).unwrap();
-    assert_eq!((counting.origin(), counting.head()), (ORIGIN, head(5)));
-    assert_eq!(counting.signed().signed_at(), TIME);
+    assert_eq!((witnessed.origin(), witnessed.head()), (ORIGIN, head(5)));
+    assert_eq!(witnessed.signed().signed_at(), TIME);
     let cosigners: Vec<_> =
-        counting.cosigners().iter().map(|cosigner| cosigner.name.as_str()).collect();
+        witnessed.cosigners().iter().map(|cosigner| cosigner.name.as_str()).collect();
     assert_eq!(cosigners[1], "witness.example/w1");
     assert!(
-        counting.cosigners().iter().all(|cosigner| cosigner.at == TIME) && cosigners.len() == 2
+        witnessed.cosigners().iter().all(|cosigner| cosigner.at == TIME) && cosigners.len() == 2
     );
 }
 
@@ -182,7 +182,7 @@ fn a_receipt_of_one_event_with_any_change_is_refused() {
         let error = receipt_of_event(from, to).unwrap().verify(&policy()).unwrap_err();
         assert!(matches!(error, UnprovenReceipt::Payload { .. }), "{error}");
     }
-    let spellings = [
+    let malformed = [
         ("left ", "Left "),
         ("left ", "left  "),
         ("left ", ""),
@@ -190,7 +190,7 @@ fn a_receipt_of_one_event_with_any_change_is_refused() {
         ("=\nleft", "\nleft"),
         ("=\nleft", "=\r\nleft"),
     ];
-    for (from, to) in spellings {
+    for (from, to) in malformed {
         assert_eq!(receipt_of_event(from, to), Err(ReceiptError::Extra), "{to:?}");
     }
 }
@@ -248,7 +248,7 @@ fn several_receipts_can_be_in_one_file() {
 }
 
 #[test]
-fn a_receipt_has_one_spelling() {
+fn non_canonical_receipts_are_rejected() {
     let error = |from: &str, to: &str| {
         assert!(RECEIPT.contains(from), "{from}");
         RECEIPT.replacen(from, to, 1).parse::<Receipt>().unwrap_err()
@@ -278,7 +278,7 @@ fn line_of_zeros() -> String {
 }
 
 #[test]
-fn a_note_has_one_spelling() {
+fn non_canonical_notes_are_rejected() {
     let error = |note: &str| note.parse::<Note>().unwrap_err();
     let line = "\u{2014} name AAAAAAA=\n";
     assert!(format!("text\n\n{line}").parse::<Note>().is_ok());
@@ -306,7 +306,7 @@ fn a_note_has_one_spelling() {
 }
 
 #[test]
-fn a_checkpoint_has_one_spelling() {
+fn non_canonical_checkpoints_are_rejected() {
     let root = line_of_zeros();
     let good = format!("origin\n7\n{root}");
     let checkpoint: Checkpoint = good.parse().unwrap();
@@ -409,7 +409,7 @@ fn a_witness_responds_with_the_statuses_of_the_protocol() {
 }
 
 #[test]
-fn a_request_has_one_spelling() {
+fn non_canonical_witness_requests_are_rejected() {
     let wrong = |from: &str, to: &str| {
         assert!(ADD_CHECKPOINT.contains(from), "{from}");
         ADD_CHECKPOINT.replacen(from, to, 1).parse::<AddCheckpoint>().unwrap_err().to_string()
@@ -437,7 +437,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn printed_texts_parse_to_the_same_value(
+    fn display_and_parse_round_trip(
         size in 0..=i64::MAX.unsigned_abs(),
         root in any::<[u8; 32]>(),
         old in 0..=i64::MAX.unsigned_abs(),

@@ -62,7 +62,7 @@ fn epoch() -> EpochFacts {
 }
 
 /// Applies `change` to the golden proof file and verifies it. Returns the amount owed per asset.
-fn changed(
+fn verify_tampered(
     change: impl FnOnce(&mut ClientHeader, &mut Vec<Claim>),
 ) -> Result<Vec<u128>, ClientError> {
     let (mut header, mut claims) = golden();
@@ -72,8 +72,8 @@ fn changed(
 }
 
 /// Like [`verify_tampered`], but changes the decoded path of the first claim's first chunk.
-fn with_path(change: impl FnOnce(&mut Vec<u8>)) -> Result<Vec<u128>, ClientError> {
-    changed(|_, claims| {
+fn verify_tampered_path(change: impl FnOnce(&mut Vec<u8>)) -> Result<Vec<u128>, ClientError> {
+    verify_tampered(|_, claims| {
         let path = &mut claims[0].chunks[0].path;
         let mut bytes = STANDARD.decode(&*path).unwrap();
         change(&mut bytes);
@@ -87,13 +87,13 @@ fn assert_not_included(result: Result<Vec<u128>, ClientError>) {
 }
 
 #[test]
-fn a_clients_file_gives_the_epochs_root() {
+fn a_client_proof_yields_the_epoch_root() {
     let (header, claims) = golden();
     let checked = check_client(&header, &claims).unwrap();
     let roots: serde_json::Value = serde_json::from_str(ROOTS).unwrap();
     assert_eq!(checked.root.to_string(), roots["epoch"]);
     assert_eq!(liabilities_root(&header.assets).to_string(), roots["liabilities"]);
-    assert_eq!(changed(|_, _| ()), Ok(vec![(1 << 100) + 5, 50_000_000]));
+    assert_eq!(verify_tampered(|_, _| ()), Ok(vec![(1 << 100) + 5, 50_000_000]));
 }
 
 #[test]
@@ -110,15 +110,15 @@ fn a_tree_matches_the_golden_file() {
 
 #[test]
 fn a_node_with_a_wrong_sum_is_refused() {
-    let published = changed(|header, _| header.assets[0].owed = 1 << 100);
+    let published = verify_tampered(|header, _| header.assets[0].owed = 1 << 100);
     assert_not_included(published);
     // Understating a sum lower in the tree, here a sibling's, is detected too.
-    assert_not_included(with_path(|path| path[2 * NODE_BYTES..][..16].fill(0)));
+    assert_not_included(verify_tampered_path(|path| path[2 * NODE_BYTES..][..16].fill(0)));
 }
 
 #[test]
 fn a_sum_that_overflows_is_refused() {
-    assert_not_included(with_path(|path| path[..16].fill(0xff)));
+    assert_not_included(verify_tampered_path(|path| path[..16].fill(0xff)));
     let claims = [(client(1), u128::MAX), (client(2), 1)];
     let hashes = TreeHashes::for_clients(&epoch(), "litecoin/ltc", 8, claims.len()).unwrap();
     assert_eq!(SumTree::build(&hashes, &secret(), &claims).err(), Some(TreeError::Overflow));
@@ -128,8 +128,8 @@ fn a_sum_that_overflows_is_refused() {
 fn an_inner_node_is_refused_as_a_leaf() {
     // Start the path one level higher: first with the declared depth unchanged, then reduced to
     // match.
-    assert_not_included(with_path(|path| drop(path.drain(..NODE_BYTES))));
-    let shallow = changed(|header, claims| {
+    assert_not_included(verify_tampered_path(|path| drop(path.drain(..NODE_BYTES))));
+    let shallow = verify_tampered(|header, claims| {
         header.assets[0].depth -= 1;
         for chunk in &mut claims[0].chunks {
             let path = STANDARD.decode(&chunk.path).unwrap();
@@ -142,7 +142,7 @@ fn an_inner_node_is_refused_as_a_leaf() {
 
 #[test]
 fn the_root_is_refused_as_a_leaf() {
-    assert_not_included(changed(|header, claims| {
+    assert_not_included(verify_tampered(|header, claims| {
         header.assets[0].depth = 0;
         let total = header.assets[0].owed;
         let chunks = &mut claims[0].chunks;
@@ -155,33 +155,33 @@ fn the_root_is_refused_as_a_leaf() {
 
 #[test]
 fn a_path_of_another_depth_is_refused() {
-    assert_not_included(with_path(|path| path.extend([0; NODE_BYTES])));
-    assert_not_included(with_path(Vec::clear));
-    assert_not_included(changed(|header, _| header.assets[0].depth += 1));
-    assert_not_included(changed(|header, _| header.assets[0].depth = u8::MAX));
+    assert_not_included(verify_tampered_path(|path| path.extend([0; NODE_BYTES])));
+    assert_not_included(verify_tampered_path(Vec::clear));
+    assert_not_included(verify_tampered(|header, _| header.assets[0].depth += 1));
+    assert_not_included(verify_tampered(|header, _| header.assets[0].depth = u8::MAX));
 }
 
 #[test]
 fn a_leaf_counts_once() {
-    let twice = changed(|_, claims| claims[0].chunks[1] = claims[0].chunks[0].clone());
+    let twice = verify_tampered(|_, claims| claims[0].chunks[1] = claims[0].chunks[0].clone());
     assert_eq!(twice, Err(ClientError::Chunks("ethereum/eth".to_owned())));
-    let again = changed(|_, claims| claims.push(claims[0].clone()));
+    let again = verify_tampered(|_, claims| claims.push(claims[0].clone()));
     assert_eq!(again, Err(ClientError::Twice("ethereum/eth".to_owned())));
-    let missing = changed(|_, claims| drop(claims[0].chunks.pop()));
+    let missing = verify_tampered(|_, claims| drop(claims[0].chunks.pop()));
     assert_eq!(missing, Err(ClientError::Chunks("ethereum/eth".to_owned())));
 }
 
 #[test]
 fn a_leaf_at_another_position_is_refused() {
-    assert_not_included(changed(|_, claims| claims[1].chunks[0].slot ^= 1));
-    assert_not_included(changed(|_, claims| claims[1].chunks[0].slot ^= 8));
-    assert_not_included(changed(|_, claims| claims[1].chunks[0].slot += 16));
+    assert_not_included(verify_tampered(|_, claims| claims[1].chunks[0].slot ^= 1));
+    assert_not_included(verify_tampered(|_, claims| claims[1].chunks[0].slot ^= 8));
+    assert_not_included(verify_tampered(|_, claims| claims[1].chunks[0].slot += 16));
 }
 
 /// Otherwise the institution could understate its liabilities by counting two equal claims once.
 #[test]
 fn two_clients_cannot_be_given_the_same_leaf() {
-    assert_not_included(changed(|header, _| header.client = client(2)));
+    assert_not_included(verify_tampered(|header, _| header.client = client(2)));
 }
 
 #[test]
@@ -194,23 +194,23 @@ fn a_proof_is_valid_for_one_epoch_and_one_asset() {
         |epoch| epoch.previous = Digest::ZERO,
     ];
     for other in epochs {
-        assert_not_included(changed(|header, _| other(&mut header.epoch)));
+        assert_not_included(verify_tampered(|header, _| other(&mut header.epoch)));
     }
-    assert_not_included(changed(|_, claims| {
+    assert_not_included(verify_tampered(|_, claims| {
         claims.pop();
         claims[0].asset = "litecoin/ltc".to_owned();
     }));
-    let unknown = changed(|_, claims| claims[0].asset = "bitcoin/btc".to_owned());
+    let unknown = verify_tampered(|_, claims| claims[0].asset = "bitcoin/btc".to_owned());
     assert_eq!(unknown, Err(ClientError::UnknownAsset("bitcoin/btc".to_owned())));
-    let twice = changed(|header, _| header.assets[1].asset = "ethereum/eth".to_owned());
+    let twice = verify_tampered(|header, _| header.assets[1].asset = "ethereum/eth".to_owned());
     assert_eq!(twice, Err(ClientError::Assets));
 }
 
 #[test]
 fn a_changed_amount_is_refused() {
     let sum = |result| matches!(result, Err(ClientError::Sum { .. }));
-    assert!(sum(changed(|_, claims| claims[0].amount += 1)));
-    assert_not_included(changed(|_, claims| {
+    assert!(sum(verify_tampered(|_, claims| claims[0].amount += 1)));
+    assert_not_included(verify_tampered(|_, claims| {
         claims[0].amount += 1;
         claims[0].chunks[0].amount += 1;
     }));

@@ -161,28 +161,28 @@ fn the_proofs_of_a_public_log_verify() {
 }
 
 /// The tree's hashes in the storage order of `tlog_tiles`.
-struct Theirs(Vec<tlog::Hash>);
+struct TlogHashes(Vec<tlog::Hash>);
 
-impl tlog::HashReader for Theirs {
+impl tlog::HashReader for TlogHashes {
     fn read_hashes(&self, indexes: &[u64]) -> Result<Vec<tlog::Hash>, tlog::Error> {
         Ok(indexes.iter().map(|index| self.0[usize::try_from(*index).unwrap()]).collect())
     }
 }
 
-fn theirs(hash: Digest) -> tlog::Hash {
+fn to_tlog_hash(hash: Digest) -> tlog::Hash {
     tlog::Hash(*hash.as_bytes())
 }
 
-fn ours(hashes: Vec<tlog::Hash>) -> Vec<Digest> {
+fn from_tlog_hashes(hashes: Vec<tlog::Hash>) -> Vec<Digest> {
     hashes.into_iter().map(|hash| Digest(hash.0)).collect()
 }
 
 /// Builds the same tree of `count` leaves with this crate and with `tlog_tiles`.
-fn both(count: u64) -> (Rows, Theirs) {
+fn build_both_trees(count: u64) -> (Rows, TlogHashes) {
     let leaves: Vec<_> = (0..count).map(|index| leaf_hash(&index.to_le_bytes())).collect();
-    let mut stored = Theirs(Vec::new());
+    let mut stored = TlogHashes(Vec::new());
     for (index, leaf) in (0..).zip(&leaves) {
-        let new = tlog::stored_hashes_for_record_hash(index, theirs(*leaf), &stored).unwrap();
+        let new = tlog::stored_hashes_for_record_hash(index, to_tlog_hash(*leaf), &stored).unwrap();
         stored.0.extend(new);
     }
     (Rows::new(&leaves), stored)
@@ -190,33 +190,33 @@ fn both(count: u64) -> (Rows, Theirs) {
 
 /// Asserts that both implementations agree on the root at `size` and, for each `n <= size` in
 /// `others`, on the inclusion proof of leaf `n - 1` and the consistency proof from `n`.
-fn agree(rows: &Rows, stored: &Theirs, size: u64, others: impl Iterator<Item = u64>) {
+fn assert_same_proofs(rows: &Rows, stored: &TlogHashes, size: u64, others: impl Iterator<Item = u64>) {
     assert_eq!(rows.root(size), Digest(tlog::tree_hash(size, stored).unwrap().0));
     for other in others {
-        let proof = ours(tlog::prove_record(size, other - 1, stored).unwrap());
+        let proof = from_tlog_hashes(tlog::prove_record(size, other - 1, stored).unwrap());
         assert_eq!(rows.inclusion(other - 1, size), proof, "leaf {other} - 1 of {size}");
-        let proof = ours(tlog::prove_tree(size, other, stored).unwrap());
+        let proof = from_tlog_hashes(tlog::prove_tree(size, other, stored).unwrap());
         assert_eq!(rows.consistency(other, size), proof, "{other} to {size}");
     }
 }
 
 #[test]
 fn another_implementation_makes_the_same_proofs() {
-    let (rows, stored) = both(300);
+    let (rows, stored) = build_both_trees(300);
     let step = repetitions::part_or_all(19, 5);
     for size in 1..=300 {
         let start = if size < 40 { 1 } else { 1 + size % step };
         let step = if size < 40 { 1 } else { usize::try_from(step).unwrap() };
-        agree(&rows, &stored, size, (start..=size).step_by(step));
+        assert_same_proofs(&rows, &stored, size, (start..=size).step_by(step));
     }
 }
 
 #[test]
 fn another_implementation_makes_the_same_proofs_at_tile_limits() {
     let edges = [255, 256, 257, 65_279, 65_280, 65_281, 65_535, 65_536, 65_537, 66_000];
-    let (rows, stored) = both(66_000);
+    let (rows, stored) = build_both_trees(66_000);
     for size in edges {
-        agree(&rows, &stored, size, edges.into_iter().filter(|other| *other <= size));
+        assert_same_proofs(&rows, &stored, size, edges.into_iter().filter(|other| *other <= size));
     }
 }
 

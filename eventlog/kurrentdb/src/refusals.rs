@@ -58,8 +58,8 @@ pub(super) struct Refusals {
 
 impl Refusals {
     /// Creates the handle for the log stored in `log_stream`.
-    pub(super) fn for_stream(ledger: &str) -> Self {
-        Self { stream: format!("{ledger}-refusals"), last: None }
+    pub(super) fn for_stream(log_stream: &str) -> Self {
+        Self { stream: format!("{log_stream}-refusals"), last: None }
     }
 
     pub(super) fn stream(&self) -> &str {

@@ -32,22 +32,22 @@ const BARE: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
 
 /// Appends entries sequentially until the deadline, and returns each append's latency.
 async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
-    let mut taken = Vec::new();
+    let mut latencies = Vec::new();
     loop {
         let start = Instant::now();
         if start >= until {
-            return taken;
+            return latencies;
         }
         log.append(|head| append_payloads(head, [long_payload(PAYLOAD)])).await.unwrap();
-        taken.push(start.elapsed());
+        latencies.push(start.elapsed());
     }
 }
 
 /// The log and the two baseline tables that receive the same rows.
-struct Trio {
+struct Comparison {
     log: Arc<SqliteLog>,
     /// Baseline that uses the log's average batch size.
-    alike: Bare,
+    same_batches: Bare,
     /// Baseline that commits one row per writer.
     full: Bare,
 }
@@ -57,28 +57,28 @@ struct Bare(Connection);
 
 /// Measurements accumulated over rounds.
 #[derive(Default)]
-struct Sum {
+struct Totals {
     /// Total time spent appending to the log.
     ours: Duration,
     /// Per round, the `same_batches` baseline's time as a percentage of the log's.
-    alike: Vec<f64>,
+    same_batches: Vec<f64>,
     /// The same for the `full` baseline.
     full: Vec<f64>,
     rows: u64,
     commits: u64,
     /// Latency of each append.
-    taken: Vec<Duration>,
+    latencies: Vec<Duration>,
 }
 
-impl Trio {
+impl Comparison {
     fn open(directory: &Path, writers: usize) -> Self {
         let log = SqliteLog::open(directory.join(format!("ours-{writers}.db"))).unwrap();
         let bare = |name| Bare::open(&directory.join(format!("{name}-{writers}.db")));
-        Self { log: Arc::new(log), alike: bare("alike"), full: bare("full") }
+        Self { log: Arc::new(log), same_batches: bare("alike"), full: bare("full") }
     }
 
     /// Appends to the log for `length`, then inserts the same rows into both baselines.
-    fn round(&mut self, runtime: &Runtime, writers: usize, length: Duration, sum: &mut Sum) {
+    fn round(&mut self, runtime: &Runtime, writers: usize, length: Duration, totals: &mut Totals) {
         let from = self.log.head().position;
         let commits = self.log.commits();
         let start = Instant::now();
@@ -88,20 +88,20 @@ impl Trio {
             let shared = Arc::new(Shared::new(Arc::clone(log) as Arc<_>));
             let tasks = (0..writers).map(|_| tokio::spawn(writer(Arc::clone(&shared), until)));
             for task in tasks.collect::<Vec<_>>() {
-                sum.taken.extend(task.await.unwrap());
+                totals.latencies.extend(task.await.unwrap());
             }
         });
         let ours = start.elapsed();
-        sum.ours += ours;
+        totals.ours += ours;
         let commits = log.commits() - commits;
         let records = runtime.block_on(read_after(log, from));
         let rows = u64::try_from(records.len()).unwrap();
-        let alike = self.alike.insert(&records, usize::try_from(rows.div_ceil(commits)).unwrap());
+        let same_batches = self.same_batches.insert(&records, usize::try_from(rows.div_ceil(commits)).unwrap());
         let full = self.full.insert(&records, writers);
-        sum.alike.push(alike.div_duration_f64(ours) * 100.0);
-        sum.full.push(full.div_duration_f64(ours) * 100.0);
-        sum.rows += rows;
-        sum.commits += commits;
+        totals.same_batches.push(same_batches.div_duration_f64(ours) * 100.0);
+        totals.full.push(full.div_duration_f64(ours) * 100.0);
+        totals.rows += rows;
+        totals.commits += commits;
     }
 }
 
@@ -159,26 +159,26 @@ fn main() {
         "writers   appends/s   p50 ms   p99 ms   rows/commit   to bare   to bare in full batches"
     );
     for writers in [1_usize, 16, 256] {
-        let mut trio = Trio::open(directory.path(), writers);
+        let mut comparison = Comparison::open(directory.path(), writers);
         // A discarded warm-up round fills the caches and grows the files.
-        trio.round(&runtime, writers, ROUND, &mut Sum::default());
-        let mut sum = Sum::default();
-        (0..rounds).for_each(|_| trio.round(&runtime, writers, ROUND, &mut sum));
-        sum.taken.sort_unstable();
+        comparison.round(&runtime, writers, ROUND, &mut Totals::default());
+        let mut totals = Totals::default();
+        (0..rounds).for_each(|_| comparison.round(&runtime, writers, ROUND, &mut totals));
+        totals.latencies.sort_unstable();
         let percentile = |percent: usize| {
-            sum.taken
-                .get(sum.taken.len() * percent / 100)
+            totals.latencies
+                .get(totals.latencies.len() * percent / 100)
                 .map_or(0.0, |time| time.as_secs_f64() * 1000.0)
         };
-        let rows = sum.rows as f64;
+        let rows = totals.rows as f64;
         println!(
             "{writers:>7} {:>11.0} {:>8.2} {:>8.2} {:>13.1}   {}   {}",
-            rows / sum.ours.as_secs_f64(),
+            rows / totals.ours.as_secs_f64(),
             percentile(50),
             percentile(99),
-            rows / sum.commits as f64,
-            quartiles(sum.alike),
-            quartiles(sum.full)
+            rows / totals.commits as f64,
+            quartiles(totals.same_batches),
+            quartiles(totals.full)
         );
     }
 }

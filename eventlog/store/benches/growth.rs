@@ -27,7 +27,7 @@ use strongroom_store::{
 };
 use tokio::runtime::Runtime;
 use uuid::Uuid;
-use workload::{Done, fill, load, percentile, spread, write};
+use workload::{Timings, fill, load, percentile, spread, write};
 
 /// Logs up to this size are recreated for each round, because one round grows them significantly.
 const SHORT: u64 = 100_000;
@@ -38,7 +38,7 @@ const PROOFS: u64 = 500;
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Creates and measures logs on one storage backend.
-struct Place {
+struct Bench {
     runtime: Runtime,
     kind: Kind,
     options: StoreOptions,
@@ -55,14 +55,14 @@ enum Kind {
 }
 
 /// A log prefilled to about `size` entries.
-struct Grown {
+struct FilledLog {
     size: u64,
     log: Arc<dyn AppendLog>,
 }
 
-impl Place {
+impl Bench {
     /// Creates a new log and fills it to `size` entries.
-    fn grow(&self, size: u64) -> Grown {
+    fn grow(&self, size: u64) -> FilledLog {
         let location = match &self.kind {
             Kind::Sqlite { first, again } => {
                 let path = first.join(format!("growth-{size}.db"));
@@ -80,42 +80,42 @@ impl Place {
             fill(&log, size, PAYLOAD).await;
             log
         });
-        Grown { size, log }
+        FilledLog { size, log }
     }
 
     /// Prints each log's append throughput and latency with `writers` concurrent writers.
-    fn appends(&self, logs: &mut [Grown], writers: usize, rounds: usize) {
+    fn appends(&self, logs: &mut [FilledLog], writers: usize, rounds: usize) {
         let count = match writers {
             1 => 1000,
             16 => 6000,
             _ => 20_000,
         };
-        let mut done: Vec<Vec<Done>> = logs.iter().map(|_| Vec::new()).collect();
+        let mut timings: Vec<Vec<Timings>> = logs.iter().map(|_| Vec::new()).collect();
         for round in 0..=rounds {
-            for (grown, done) in logs.iter_mut().zip(&mut done) {
-                if grown.size <= SHORT && grown.log.head().position.get() > grown.size + 100 {
-                    *grown = self.grow(grown.size);
+            for (filled, timings) in logs.iter_mut().zip(&mut timings) {
+                if filled.size <= SHORT && filled.log.head().position.get() > filled.size + 100 {
+                    *filled = self.grow(filled.size);
                 }
-                let made = self.runtime.block_on(write(&grown.log, writers, count, HOUR));
+                let made = self.runtime.block_on(write(&filled.log, writers, count, HOUR));
                 // Round 0 only warms the caches.
                 if round > 0 {
-                    done.push(made);
+                    timings.push(made);
                 }
             }
         }
-        let base = done.first().map(|done| rates(done)).unwrap_or_default();
-        for (grown, done) in logs.iter().zip(done) {
+        let base = timings.first().map(|timings| rates(timings)).unwrap_or_default();
+        for (filled, timings) in logs.iter().zip(timings) {
             let mut ratios: Vec<_> =
-                rates(&done).iter().zip(&base).map(|(rate, base)| rate / base * 100.0).collect();
-            let (rate, slowest, fastest) = spread(&mut rates(&done));
+                rates(&timings).iter().zip(&base).map(|(rate, base)| rate / base * 100.0).collect();
+            let (rate, slowest, fastest) = spread(&mut rates(&timings));
             let (ratio, least, most) = spread(&mut ratios);
-            let mut taken: Vec<_> = done.into_iter().flat_map(|done| done.taken).collect();
+            let mut taken: Vec<_> = timings.into_iter().flat_map(|timings| timings.taken).collect();
             taken.sort_unstable();
             let milliseconds = |percent| percentile(&taken, percent).as_secs_f64() * 1000.0;
             println!(
                 "{writers:>7} {:>10} {rate:>9.0} ({slowest:>6.0} to {fastest:>6.0}) {:>7.2} \
                  {:>7.2}   {ratio:>4.0} % ({least:.0} to {most:.0})",
-                grown.size,
+                filled.size,
                 milliseconds(50),
                 milliseconds(99),
             );
@@ -123,11 +123,11 @@ impl Place {
     }
 
     /// Prints the latency of inclusion and consistency proofs.
-    fn proofs(&self, grown: &Grown) {
+    fn proofs(&self, filled: &FilledLog) {
         let mut included = Vec::new();
         let mut consistent = Vec::new();
-        let size = grown.log.head().position.get();
-        let log: &dyn ReadLog = &*grown.log;
+        let size = filled.log.head().position.get();
+        let log: &dyn ReadLog = &*filled.log;
         for number in 0..PROOFS {
             // Multiplicative hashing spreads the indexes evenly and reproducibly.
             let index = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) % size;
@@ -145,7 +145,7 @@ impl Place {
             |taken: &[Duration], percent| percentile(taken, percent).as_secs_f64() * 1e6;
         println!(
             "{:>10}   inclusion {:>6.0} {:>6.0}   consistency {:>6.0} {:>6.0}",
-            grown.size,
+            filled.size,
             microseconds(&included, 50),
             microseconds(&included, 99),
             microseconds(&consistent, 50),
@@ -167,15 +167,15 @@ impl Place {
             self.appends(&mut logs, writers, rounds);
         }
         println!("{PROOFS} proofs of each kind, made and checked: p50 and p99, microseconds");
-        for grown in &logs {
-            self.proofs(grown);
+        for filled in &logs {
+            self.proofs(filled);
         }
         println!("load {}", load());
     }
 }
 
-fn rates(done: &[Done]) -> Vec<f64> {
-    done.iter().map(Done::rate).collect()
+fn rates(timings: &[Timings]) -> Vec<f64> {
+    timings.iter().map(Timings::rate).collect()
 }
 
 fn sizes() -> Vec<u64> {
@@ -192,7 +192,7 @@ fn main() {
     let keep = std::env::var_os("BENCH_KEEP").is_some();
     let path = if keep { Path::new(&directory) } else { temporary.path() };
     // PostgreSQL runs first, so that its files are deleted before the SQLite files are created.
-    let postgres = Place {
+    let postgres = Bench {
         runtime: Runtime::new().unwrap(),
         kind: Kind::Postgres(Cluster::start()),
         options: StoreOptions::default(),
@@ -200,7 +200,7 @@ fn main() {
     let short: Vec<_> = sizes().into_iter().filter(|size| *size <= 1_000_000).collect();
     postgres.measure("PostgreSQL", &short, rounds);
     drop(postgres);
-    let sqlite = Place {
+    let sqlite = Bench {
         runtime: Runtime::new().unwrap(),
         kind: Kind::Sqlite { first: path.to_owned(), again: temporary.path().to_owned() },
         options: StoreOptions::default(),

@@ -37,14 +37,14 @@ const ROWS: &str = "SELECT position, entry, payload::text
 
 /// Appends entries sequentially until the deadline, and returns each append's latency.
 async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
-    let mut taken = Vec::new();
+    let mut latencies = Vec::new();
     loop {
         let start = Instant::now();
         if start >= until {
-            return taken;
+            return latencies;
         }
         log.append(|head| append_payloads(head, [long_payload(PAYLOAD)])).await.unwrap();
-        taken.push(start.elapsed());
+        latencies.push(start.elapsed());
     }
 }
 
@@ -56,7 +56,7 @@ struct Pair {
 
 /// Measurements accumulated over rounds.
 #[derive(Default)]
-struct Sum {
+struct Totals {
     /// Total time spent appending to the log.
     ours: Duration,
     /// Total time spent on baseline inserts.
@@ -66,7 +66,7 @@ struct Sum {
     rows: u64,
     commits: u64,
     /// Latency of each append.
-    taken: Vec<Duration>,
+    latencies: Vec<Duration>,
 }
 
 impl Pair {
@@ -79,7 +79,7 @@ impl Pair {
 
     /// Appends to the log for one [`ROUND`], then inserts the same rows into the baseline table at
     /// the log's average batch size.
-    async fn round(&mut self, writers: usize, sum: &mut Sum) {
+    async fn round(&mut self, writers: usize, totals: &mut Totals) {
         let from = self.log.head().position;
         let commits = self.log.commits();
         let start = Instant::now();
@@ -87,10 +87,10 @@ impl Pair {
         let shared = Arc::new(Shared::new(Arc::new(self.log.clone())));
         let tasks = (0..writers).map(|_| tokio::spawn(writer(Arc::clone(&shared), until)));
         for task in tasks.collect::<Vec<_>>() {
-            sum.taken.extend(task.await.unwrap());
+            totals.latencies.extend(task.await.unwrap());
         }
         let ours = start.elapsed();
-        sum.ours += ours;
+        totals.ours += ours;
         let commits = self.log.commits() - commits;
         let rows = self.rows_after(from).await;
         let count = u64::try_from(rows.len()).unwrap();
@@ -101,10 +101,10 @@ impl Pair {
             batch.insert(&mut self.bare).await;
         }
         let bare = start.elapsed();
-        sum.bare += bare;
-        sum.ratios.push(bare.div_duration_f64(ours) * 100.0);
-        sum.rows += count;
-        sum.commits += commits;
+        totals.bare += bare;
+        totals.ratios.push(bare.div_duration_f64(ours) * 100.0);
+        totals.rows += count;
+        totals.commits += commits;
     }
 
     async fn rows_after(&mut self, from: Position) -> Vec<PgRow> {
@@ -155,30 +155,30 @@ fn main() {
     println!("load {}; ratio: median of the rounds (quartiles)", load.trim());
     println!("writers   appends/s   p50 ms   p99 ms   rows/commit   bare rows/s   ratio");
     for writers in [1_usize, 16, 256] {
-        let mut sum = Sum::default();
+        let mut totals = Totals::default();
         runtime.block_on(async {
             let mut pair = Pair::open(&cluster.database()).await;
             // A discarded warm-up round fills the caches and grows both tables.
-            pair.round(writers, &mut Sum::default()).await;
+            pair.round(writers, &mut Totals::default()).await;
             for _ in 0..rounds {
-                pair.round(writers, &mut sum).await;
+                pair.round(writers, &mut totals).await;
             }
         });
-        sum.taken.sort_unstable();
+        totals.latencies.sort_unstable();
         let percentile = |percent: usize| {
-            sum.taken
-                .get(sum.taken.len() * percent / 100)
+            totals.latencies
+                .get(totals.latencies.len() * percent / 100)
                 .map_or(0.0, |time| time.as_secs_f64() * 1000.0)
         };
-        let rows = sum.rows as f64;
+        let rows = totals.rows as f64;
         println!(
             "{writers:>7} {:>11.0} {:>8.2} {:>8.2} {:>13.1} {:>13.0}   {}",
-            rows / sum.ours.as_secs_f64(),
+            rows / totals.ours.as_secs_f64(),
             percentile(50),
             percentile(99),
-            rows / sum.commits as f64,
-            rows / sum.bare.as_secs_f64(),
-            quartiles(sum.ratios)
+            rows / totals.commits as f64,
+            rows / totals.bare.as_secs_f64(),
+            quartiles(totals.ratios)
         );
     }
 }

@@ -26,14 +26,14 @@ const TAIL: u64 = 1000;
 const TILE: usize = 256;
 
 /// Writes a Merkle tree directly into the log's tables.
-struct Grown<'a> {
+struct TreeWriter<'a> {
     db: &'a Connection,
     tree: Frontier,
     /// The leaf hashes of the incomplete last tile.
     tile: Vec<u8>,
 }
 
-impl Grown<'_> {
+impl TreeWriter<'_> {
     fn push(&mut self, leaf: Digest) {
         let mut insert =
             self.db.prepare_cached("INSERT INTO subtrees VALUES (?1, ?2, ?3)").unwrap();
@@ -53,13 +53,13 @@ impl Grown<'_> {
 }
 
 /// Creates a database that opens as a log of `size` entries, of which only the last [`TAIL`] exist.
-fn make(path: &Path, size: u64) {
+fn create_synthetic_log(path: &Path, size: u64) {
     drop(SqliteLog::open(path).unwrap());
     let db = Connection::open(path).unwrap();
     db.execute_batch("PRAGMA synchronous = OFF; BEGIN").unwrap();
-    let mut grown = Grown { db: &db, tree: Frontier::new(), tile: Vec::new() };
+    let mut tree_writer = TreeWriter { db: &db, tree: Frontier::new(), tile: Vec::new() };
     for number in 1..=size - TAIL {
-        grown.push(leaf_hash(&number.to_be_bytes()));
+        tree_writer.push(leaf_hash(&number.to_be_bytes()));
     }
     let mut prev = leaf_hash(b"before");
     for number in size - TAIL + 1..=size {
@@ -69,9 +69,9 @@ fn make(path: &Path, size: u64) {
         let number = i64::try_from(number).unwrap();
         db.execute("INSERT INTO entries VALUES (?1, ?2, ?3)", params![number, entry, payload])
             .unwrap();
-        grown.push(prev);
+        tree_writer.push(prev);
     }
-    let root = grown.tree.root();
+    let root = tree_writer.tree.root();
     db.execute(
         "UPDATE head SET position = ?1, leaf = ?2, root = ?3",
         params![i64::try_from(size).unwrap(), prev.as_bytes(), root.as_bytes()],
@@ -86,10 +86,10 @@ fn spread(number: u64, limit: u64) -> u64 {
 }
 
 /// Formats the p50 and p99 latencies in microseconds.
-fn percentiles(mut taken: Vec<Duration>) -> String {
-    taken.sort_unstable();
+fn percentiles(mut latencies: Vec<Duration>) -> String {
+    latencies.sort_unstable();
     let microseconds = |percent: usize| {
-        taken.get(taken.len() * percent / 100).map_or(0.0, |time| time.as_secs_f64() * 1e6)
+        latencies.get(latencies.len() * percent / 100).map_or(0.0, |time| time.as_secs_f64() * 1e6)
     };
     format!("{:>8.0} {:>8.0}", microseconds(50), microseconds(99))
 }
@@ -103,7 +103,7 @@ fn main() {
     println!("   entries   inclusion p50, p99   consistency p50, p99   open");
     for size in [10_000, 100_000, 1_000_000, 10_000_000_u64] {
         let path = directory.path().join(format!("{size}.db"));
-        make(&path, size);
+        create_synthetic_log(&path, size);
         let start = Instant::now();
         let log = SqliteLog::open(&path).unwrap();
         let opened = start.elapsed();

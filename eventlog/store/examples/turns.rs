@@ -23,39 +23,39 @@ use std::time::{Duration, Instant};
 
 use strongroom_store::{AppendLog, LogLocation, Position, StoreOptions, inclusion};
 use tokio::runtime::Runtime;
-use workload::Done;
+use workload::Timings;
 
 /// Maps `number` to a pseudorandom position, the same for every implementation and every run.
 fn spread(number: u64, size: u64) -> Position {
     Position::new(number.wrapping_mul(0x9e37_79b9_7f4a_7c15) % size + 1).unwrap()
 }
 
-async fn prove_or_read(log: &Arc<dyn AppendLog>, what: &str, count: u64) -> Done {
+async fn prove_or_read(log: &Arc<dyn AppendLog>, command: &str, count: u64) -> Timings {
     let size = log.head().position.get();
     let start = Instant::now();
     let mut taken = Vec::new();
     for number in 0..count {
         let position = spread(number, size);
         let start = Instant::now();
-        if what == "prove" {
+        if command == "prove" {
             inclusion(&**log, position, size).await.unwrap();
         } else {
             assert_eq!(log.read_from(position, 1).await.unwrap().len(), 1);
         }
         taken.push(start.elapsed());
     }
-    Done { spent: start.elapsed(), taken }
+    Timings { spent: start.elapsed(), taken }
 }
 
 /// Executes one command line, split into its first word and its number.
-async fn respond(log: &Arc<dyn AppendLog>, what: &str, number: u64) -> Done {
-    match what {
+async fn respond(log: &Arc<dyn AppendLog>, command: &str, number: u64) -> Timings {
+    match command {
         "fill" => {
             let start = Instant::now();
             workload::fill(log, number, 300).await;
-            Done { spent: start.elapsed(), taken: Vec::new() }
+            Timings { spent: start.elapsed(), taken: Vec::new() }
         }
-        "prove" | "read" => prove_or_read(log, what, number).await,
+        "prove" | "read" => prove_or_read(log, command, number).await,
         writers => {
             let length = Duration::from_millis(number);
             workload::write(log, writers.parse().unwrap(), 0, length).await
@@ -75,10 +75,10 @@ fn main() {
     let log = runtime.block_on(location.open(&StoreOptions::default())).unwrap();
     for line in std::io::stdin().lines() {
         let line = line.unwrap();
-        let (what, number) = line.split_once(' ').unwrap();
-        let done = runtime.block_on(respond(&log, what, number.parse().unwrap()));
-        let taken: Vec<_> = done.taken.iter().map(|time| time.as_micros().to_string()).collect();
-        println!("{} {} {}", taken.len(), done.spent.as_secs_f64(), taken.join(" "));
+        let (command, number) = line.split_once(' ').unwrap();
+        let timings = runtime.block_on(respond(&log, command, number.parse().unwrap()));
+        let taken: Vec<_> = timings.taken.iter().map(|time| time.as_micros().to_string()).collect();
+        println!("{} {} {}", taken.len(), timings.spent.as_secs_f64(), taken.join(" "));
         std::io::stdout().flush().unwrap();
     }
 }

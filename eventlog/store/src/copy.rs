@@ -166,7 +166,7 @@ async fn append_missing(
     // Read the head before the responses, so that they cover every entry up to it. A later entry
     // would be silently copied without its response.
     let end = from.head().await.map_err(CopyError::Source)?;
-    check_same(from, end, to, start).await?;
+    check_target_is_prefix(from, end, to, start).await?;
     let mut responses = responses_after(from, start.position).await?;
     let mut outcomes = 0;
     let mut writer = TargetWriter::new(to, progress);
@@ -220,7 +220,7 @@ pub async fn check(from: &mut dyn RawLog) -> Result<Head, CopyError> {
 }
 
 /// Checks that the target is a prefix of the source.
-async fn check_same(
+async fn check_target_is_prefix(
     from: &mut dyn RawLog,
     source: Head,
     to: &dyn AppendLog,

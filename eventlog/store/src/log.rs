@@ -137,7 +137,7 @@ pub trait AppendLog: ReadLog {
 
     /// Returns `true` if the database is configured to acknowledge commits before a replica has
     /// them. Only PostgreSQL has such a setting; other backends return `false`.
-    fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
+    fn commits_without_replica(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
         Box::pin(std::future::ready(Ok(false)))
     }
 }

@@ -93,7 +93,7 @@ pub(crate) fn check_last_rows(
 pub(crate) struct RawPage {
     pub(crate) rows: Vec<RawRow>,
     /// Whether the page ended because it reached the byte limit.
-    pub(crate) is_cut: bool,
+    pub(crate) hit_byte_limit: bool,
 }
 
 impl RawPage {
@@ -114,7 +114,7 @@ impl RawPage {
             continuity.follow(&record)?;
             page.push(record);
         }
-        if !self.is_cut && page.len() < limit.min(PAGE_LIMIT) && continuity.next() <= durable {
+        if !self.hit_byte_limit && page.len() < limit.min(PAGE_LIMIT) && continuity.next() <= durable {
             let reason = format!("the entry is missing, but the head is at {durable}");
             return Err(ReadError::corrupt(continuity.next(), reason));
         }

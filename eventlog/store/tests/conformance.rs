@@ -22,7 +22,7 @@ async fn sqlite_conforms() {
 }
 
 #[tokio::test]
-async fn sqlite_conforms_with_one_append_a_batch() {
+async fn sqlite_conforms_with_batch_size_one() {
     let directory = tempfile::tempdir().unwrap();
     let number = std::cell::Cell::new(0);
     let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
@@ -43,7 +43,7 @@ async fn sqlite_is_durable() {
 /// Only PostgreSQL keeps the key-value store in the log's database. Other backends use a separate
 /// file.
 #[tokio::test]
-async fn key_values_of_a_log_elsewhere_are_in_a_file() {
+async fn non_postgres_backends_keep_key_values_in_a_file() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("state.db");
     for location in ["log.db", "kurrentdb://localhost"] {
@@ -56,7 +56,7 @@ async fn key_values_of_a_log_elsewhere_are_in_a_file() {
 }
 
 #[tokio::test]
-async fn the_ports_are_usable_as_objects() {
+async fn the_log_traits_work_as_trait_objects() {
     let log = as_object(MemoryLog::default());
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(log.head().position.get(), 1);

@@ -36,7 +36,7 @@ const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";
 /// The number of concurrent tasks in the writer process.
 const WRITERS: u64 = 16;
 /// Kills per log. Rounds verify the whole log, so starting a new one bounds their cost.
-const ROUNDS_OF_A_LOG: u64 = 25;
+const ROUNDS_PER_LOG: u64 = 25;
 
 /// Acknowledged requests as `(writer, request number, log position)`.
 type Acknowledged = BTreeSet<(u64, u64, u64)>;
@@ -186,7 +186,7 @@ fn check(path: &Path, acknowledged: &Acknowledged) {
 
 /// Retries each writer's last acknowledged request and the next one, which may have been in flight.
 /// Each must return its stored response or be applied now, but never twice.
-fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
+fn retry_requests(path: &Path, acknowledged: &mut Acknowledged) {
     let log = SqliteLog::open(path).unwrap();
     assert_eq!(log.verify_all().unwrap(), log.head());
     for writer in 0..WRITERS {
@@ -215,12 +215,12 @@ fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
 }
 
 #[test]
-fn what_was_acknowledged_survives_kills() {
+fn acknowledged_appends_survive_kills() {
     survives_kills(3);
 }
 
 #[test]
-fn what_was_acknowledged_survives_other_kills() {
+fn acknowledged_appends_survive_kills_with_another_seed() {
     survives_kills(4);
 }
 
@@ -236,7 +236,7 @@ fn survives_kills(seed: u64) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log.db");
         let mut acknowledged = Acknowledged::new();
-        for round in 0..ROUNDS_OF_A_LOG {
+        for round in 0..ROUNDS_PER_LOG {
             let moment = Moment::draw(&mut random);
             println!("log {log}, round {round}: killed at {moment:?}");
             let responses = run_and_kill(&path, &moment);
@@ -248,15 +248,15 @@ fn survives_kills(seed: u64) {
             // Skip about a quarter of the checks, so that the next writer performs the crash
             // recovery itself.
             if random.index(4) != 0 && path.exists() {
-                repeat_requests(&path, &mut acknowledged);
+                retry_requests(&path, &mut acknowledged);
                 check(&path, &acknowledged);
             }
         }
-        repeat_requests(&path, &mut acknowledged);
+        retry_requests(&path, &mut acknowledged);
         check(&path, &acknowledged);
     }
     println!(
         "{} kills, {early} before any response; {total} appends acknowledged",
-        logs * ROUNDS_OF_A_LOG
+        logs * ROUNDS_PER_LOG
     );
 }

@@ -65,7 +65,7 @@ pub(super) async fn an_interrupted_copy_can_be_continued(log: &impl AppendLog) {
     assert_eq!(read_all(log).await, read_all(&source).await);
 }
 
-pub(super) async fn another_log_is_not_written_over(log: &impl AppendLog) {
+pub(super) async fn a_diverged_log_is_not_overwritten(log: &impl AppendLog) {
     log.append(append_after(log.head(), &["other"])).await.unwrap();
     let before = log.head();
     let refused = copy(&mut source().await, log, |_| ()).await;
@@ -83,7 +83,7 @@ async fn copied_append(source: &mut MemoryLog, after: i64, limit: usize) -> Appe
     Append { entries: entries.collect(), idempotency: None }
 }
 
-pub(super) async fn entries_that_do_not_follow_one_another_are_refused(log: &impl AppendLog) {
+pub(super) async fn non_contiguous_entries_are_refused(log: &impl AppendLog) {
     let mut source = source().await;
     let three = copied_append(&mut source, 0, 3).await;
     let mut gap = three.clone();

@@ -15,7 +15,7 @@ pub async fn key_values_suite(open: impl AsyncFn() -> Arc<dyn KeyValues>) {
     let other = open().await;
     clear(&*values).await;
     values_are_found_by_key_and_by_prefix(&*values, &*other).await;
-    all_changes_are_made_or_none(&*values).await;
+    a_batch_of_changes_is_atomic(&*values).await;
     one_of_many_writers_of_a_value_wins(&values, &other).await;
 }
 
@@ -44,7 +44,7 @@ async fn values_are_found_by_key_and_by_prefix(values: &dyn KeyValues, other: &d
     assert_eq!(other.list("").await.unwrap().len(), keys.len());
 }
 
-async fn all_changes_are_made_or_none(values: &dyn KeyValues) {
+async fn a_batch_of_changes_is_atomic(values: &dyn KeyValues) {
     assert!(values.write(vec![create("a", "1"), create("b", "1")]).await.unwrap());
     let a = stored(values, "a").await;
     let b = stored(values, "b").await;

@@ -39,31 +39,31 @@ pub use process::run_binary;
 pub use storing::{append_missing, export_bytes};
 pub use tree::{
     a_reopened_empty_log_is_empty, a_reopened_log_continues_unchanged,
-    the_tree_is_that_of_the_entries, tiles_beyond_the_head_are_refused,
+    the_merkle_tree_matches_the_entries, tiles_beyond_the_head_are_refused,
 };
 pub use whole_log::{BlockingAudit, BlockingLog, TreeTables, audit_all, verify_all};
 
 /// Runs the conformance suite. `fresh` must return a new, empty log on every call.
 pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
     an_empty_log_is_empty(&fresh().await).await;
-    entries_verify_from_the_first_on(&fresh().await).await;
+    appended_entries_form_a_valid_hash_chain(&fresh().await).await;
     an_append_of_several_entries_is_atomic(&fresh().await).await;
     an_append_that_does_not_follow_the_last_entry_is_a_conflict(&fresh().await).await;
     a_repeated_request_gets_the_first_response(&fresh().await).await;
-    a_refusal_is_kept_without_entries(&fresh().await).await;
+    a_refusal_is_stored_without_entries(&fresh().await).await;
     a_key_with_another_body_is_refused(&fresh().await).await;
-    a_failed_append_uses_no_key(&fresh().await).await;
-    an_append_that_no_log_accepts_is_invalid(&fresh().await).await;
+    a_failed_append_does_not_consume_its_key(&fresh().await).await;
+    malformed_appends_are_rejected(&fresh().await).await;
     pages_join_without_a_gap(&fresh().await).await;
     one_of_many_writers_wins(&fresh().await).await;
-    a_writer_need_not_wait_for_its_last_append(&fresh().await).await;
+    appends_can_be_pipelined(&fresh().await).await;
     a_subscription_returns_old_and_new_entries(&fresh().await).await;
     an_append_is_made_even_if_its_caller_stops_waiting(&fresh().await).await;
     copying::a_log_is_copied_byte_for_byte_with_its_responses(&fresh().await).await;
     copying::an_interrupted_copy_can_be_continued(&fresh().await).await;
-    copying::another_log_is_not_written_over(&fresh().await).await;
-    copying::entries_that_do_not_follow_one_another_are_refused(&fresh().await).await;
-    the_tree_is_that_of_the_entries(&fresh().await).await;
+    copying::a_diverged_log_is_not_overwritten(&fresh().await).await;
+    copying::non_contiguous_entries_are_refused(&fresh().await).await;
+    the_merkle_tree_matches_the_entries(&fresh().await).await;
     tiles_beyond_the_head_are_refused(&fresh().await).await;
 }
 
@@ -227,7 +227,7 @@ pub async fn an_empty_log_is_empty(log: &impl AppendLog) {
 }
 
 /// Each append advances the head by the time it is acknowledged, and is stored byte for byte.
-pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
+pub async fn appended_entries_form_a_valid_hash_chain(log: &impl AppendLog) {
     let mut last = Append::default();
     for number in 1..=5 {
         last = append_after(log.head(), &["a"]);
@@ -283,7 +283,7 @@ pub async fn a_repeated_request_gets_the_first_response(log: &impl AppendLog) {
 }
 
 /// A refused request stores its outcome for retries, but adds no entry.
-pub async fn a_refusal_is_kept_without_entries(log: &impl AppendLog) {
+pub async fn a_refusal_is_stored_without_entries(log: &impl AppendLog) {
     let request = || keyed(Append::default(), "k", b"body", b"refused");
     let kept = log.append(request()).await.unwrap();
     assert_eq!(kept.head, log.head());
@@ -309,7 +309,7 @@ pub async fn a_key_with_another_body_is_refused(log: &impl AppendLog) {
 }
 
 /// A failed append stores no outcome, so the caller can retry with the same idempotency key.
-pub async fn a_failed_append_uses_no_key(log: &impl AppendLog) {
+pub async fn a_failed_append_does_not_consume_its_key(log: &impl AppendLog) {
     let ahead = end_of(&append_after(log.head(), &["a"]));
     let refused = log.append(keyed(append_after(ahead, &["b"]), "k", b"body", b"one")).await;
     assert!(matches!(refused, Err(AppendError::Conflict { .. })), "{refused:?}");
@@ -319,7 +319,7 @@ pub async fn a_failed_append_uses_no_key(log: &impl AppendLog) {
 
 /// Empty, oversized, tampered and misordered appends are rejected, as are an empty idempotency key
 /// and a key on more than one entry.
-pub async fn an_append_that_no_log_accepts_is_invalid(log: &impl AppendLog) {
+pub async fn malformed_appends_are_rejected(log: &impl AppendLog) {
     let payload = |payload: &[u8]| append_payloads(Head::EMPTY, [payload.to_vec()]);
     let mut altered = append_after(Head::EMPTY, &["a"]);
     altered.entries[0].payload = b"[1]".to_vec();
@@ -377,7 +377,7 @@ pub async fn one_of_many_writers_wins(log: &impl AppendLog) {
 
 /// An append may build on one that is not yet acknowledged, which allows group commit. The stale
 /// appends interleaved here fail without affecting the others.
-pub async fn a_writer_need_not_wait_for_its_last_append(log: &impl AppendLog) {
+pub async fn appends_can_be_pipelined(log: &impl AppendLog) {
     let mut head = log.head();
     let mut running = Vec::new();
     for _ in 0..64 {

@@ -31,7 +31,7 @@ const DEFAULT_PORT: u16 = 5432;
 /// A watchdog script that blocks until its stdin closes, which happens when the [`Cluster`] is
 /// dropped or the test process dies. It then stops the server and removes the directory `$1`. It
 /// ignores terminal signals, so that it still cleans up after Ctrl-C.
-const KEEPER: &str = r#"trap '' HUP INT TERM
+const WATCHDOG: &str = r#"trap '' HUP INT TERM
 read -r _
 pid=$(head -n 1 "$1/data/postmaster.pid" 2>/dev/null)
 if [ -n "$pid" ] && [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = postgres ]; then
@@ -50,7 +50,7 @@ pub struct Cluster {
     programs: PathBuf,
     /// The OS user that runs the server, if the tests run as root.
     user: Option<String>,
-    keeper: Child,
+    watchdog: Child,
     /// Counter for unique database names.
     databases: AtomicU32,
 }
@@ -87,15 +87,15 @@ impl Cluster {
         let directory = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
         // The watchdog removes the directory instead, which also works if this process is killed.
         let directory = directory.keep();
-        let keeper = Command::new("sh")
-            .args(["-c", KEEPER, "keeper"])
+        let watchdog = Command::new("sh")
+            .args(["-c", WATCHDOG, "keeper"])
             .arg(&directory)
             .stdin(Stdio::piped())
             .process_group(0)
             .spawn()
             .unwrap();
         let user = unprivileged(&directory);
-        Self { directory, port, programs, user, keeper, databases: AtomicU32::new(0) }
+        Self { directory, port, programs, user, watchdog, databases: AtomicU32::new(0) }
     }
 
     fn configure(&self) {
@@ -226,8 +226,8 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         // Closing the watchdog's stdin triggers the cleanup.
-        drop(self.keeper.stdin.take());
-        let _ = self.keeper.wait();
+        drop(self.watchdog.stdin.take());
+        let _ = self.watchdog.wait();
     }
 }
 

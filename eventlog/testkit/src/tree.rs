@@ -36,7 +36,7 @@ fn trees(leaves: &[Digest]) -> Vec<TreeHead> {
 
 /// Stored roots and proofs match the recomputed tree, also after appends that cross tile
 /// boundaries.
-pub async fn the_tree_is_that_of_the_entries(log: &impl AppendLog) {
+pub async fn the_merkle_tree_matches_the_entries(log: &impl AppendLog) {
     // After 7 entries, the append of 250 ends just past the first tile, and that of 343 inside the
     // third.
     for count in [1, 1, 5, 250, 343] {

@@ -358,7 +358,7 @@ async fn a_new_row_is_found_without_a_pause_or_a_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn entries_are_committed_although_nobody_waits() {
+async fn entries_are_committed_even_if_no_caller_waits() {
     let directory = tempfile::tempdir().unwrap();
     let mut model = FollowedLog::start(&directory.path().join("read.db")).await;
     let before = model.log_end();
@@ -393,7 +393,7 @@ async fn what_was_not_committed_is_applied_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_sees_a_part_of_an_entry_that_failed() {
+async fn readers_never_see_part_of_a_failed_entry() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
     let mut model = FollowedLog::start(&path).await;

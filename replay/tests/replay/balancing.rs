@@ -81,7 +81,7 @@ fn an_account_has_the_sum_of_its_journal_entries() {
 }
 
 #[test]
-fn a_book_transfer_cannot_give_what_it_took_from_nobody() {
+fn a_book_transfer_cannot_credit_without_a_matching_debit() {
     let mut state = opened();
     let mut books = Books::default();
     let entry = JournalEntry {

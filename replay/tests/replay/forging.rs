@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
     ids::{ETH, LTC, transfer_proposal},
     scenario::{self, complete_withdrawal},
     signing::{
-        ETH_SEED, HIGHEST_COST, STRANGER_SEED, signed_tx, signed_tx_with_nonce, unsigned_tx,
+        ETH_SEED, HIGHEST_COST, EXTERNAL_SEED, signed_tx, signed_tx_with_nonce, unsigned_tx,
     },
 };
 use strongroom_domain::{
@@ -185,7 +185,7 @@ async fn assert_violation(ledger: &TestLedger, says: &str) {
 #[tokio::test]
 async fn another_key_cannot_have_signed() {
     let (mut ledger, intent) = approved();
-    complete_withdrawal(&mut ledger, &intent, STRANGER_SEED);
+    complete_withdrawal(&mut ledger, &intent, EXTERNAL_SEED);
     assert_violation(&ledger, "the signed transaction of attempt 1").await;
 }
 

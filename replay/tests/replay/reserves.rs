@@ -526,7 +526,7 @@ async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
 }
 
 #[tokio::test]
-async fn everybody_checks_hidden_totals_and_clients_are_in_them() {
+async fn hidden_totals_are_publicly_verifiable_and_include_clients() {
     let (dir, amounts, claims) = hidden(0).await;
     let pairs = dir.pairs();
     let directory = dir.file("published");

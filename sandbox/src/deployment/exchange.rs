@@ -32,7 +32,7 @@ const MAX_LITECOIN_A_DAY: u128 = 100 * LITECOIN;
 const MAX_TOKENS_A_DAY: u128 = 50_000_000_000;
 
 /// The allowlist's label for the wildcard destination.
-const ANYBODY: &str = "clients";
+const WILDCARD_LABEL: &str = "clients";
 
 /// The bytes before an Ed25519 key in PKCS #8 (RFC 8410, section 7), which `openssl` reads.
 const PKCS8_PREFIX: &str = "302e020100300506032b657004220420";
@@ -165,14 +165,14 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     keep_users_to_the_list(&mut policy, networks);
     let destinations = policy["destinations"].as_array_mut().expect("a list");
     destinations.extend(
-        networks.map(|network| json!({ "network": network, "address": "any", "label": ANYBODY })),
+        networks.map(|network| json!({ "network": network, "address": "any", "label": WILDCARD_LABEL })),
     );
 
     let auto_approvers = json!([{ "approvals": 2, "group": "auto-approvers" }]);
     // A rule for certain destinations doesn't concern deposits, whose source addresses the example's clients don't prove.
     let withdrawals = json!({
         "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
-        "destinations": [ANYBODY],
+        "destinations": [WILDCARD_LABEL],
     });
     let travel_rule = json!({ "cleared": { "check": "travel-rule", "max_age_s": 86_400 } });
     let mut rules = vec![

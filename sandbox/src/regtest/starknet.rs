@@ -19,7 +19,7 @@ use super::find;
 use super::memory_node::MemoryNode;
 
 /// An address without a known key.
-const NOBODY: &str = "0xdead";
+const BURN_ADDRESS: &str = "0xdead";
 
 /// The class of wallets' accounts, as nodes take it.
 const ACCOUNT: &str = include_str!("starknet-account.sierra.json");
@@ -97,7 +97,7 @@ impl Devnet {
         // Each new block must have another hash than the one that it replaces. Of a block's content, the hash covers
         // only the number of transactions here, so this number changes.
         for was_empty in were_empty {
-            if was_empty { self.fund(NOBODY, 1) } else { self.mine(1) }
+            if was_empty { self.fund(BURN_ADDRESS, 1) } else { self.mine(1) }
         }
         self.mine(1);
     }

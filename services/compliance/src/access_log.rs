@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 /// Each record belongs to a client. The access log belongs to this placeholder, so it is never
 /// erased.
-pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
+pub(crate) const NO_CLIENT: ClientId = ClientId(Uuid::nil());
 
 /// An entry of the access log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ impl ComplianceStore {
     fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         let record =
             Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
-        self.private.add(NOBODY, &record, now).map(drop)
+        self.private.add(NO_CLIENT, &record, now).map(drop)
     }
 
     /// Hashes the root of the day before with everything that was noted on a day.

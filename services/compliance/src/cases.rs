@@ -6,7 +6,7 @@
 
 use crate::{
     ComplianceStore,
-    access_log::{AccessLogEntry, NOBODY},
+    access_log::{AccessLogEntry, NO_CLIENT},
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ impl Cases<'_> {
             let list = self.store.ids.cases(*user);
             let line = (case, first_record);
             let record = Record::json(list, Purpose::Case, Kind::AccessLog, self.now, &line)?;
-            self.store.private.add(NOBODY, &record, self.now)?;
+            self.store.private.add(NO_CLIENT, &record, self.now)?;
         }
         Ok(())
     }

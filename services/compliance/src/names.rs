@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn humans_look_at_names_that_nobody_can_compare() {
+    fn names_that_cannot_be_compared_need_manual_review() {
         let list = Label::try_from("un".to_owned()).unwrap();
         let is_like = |names: &[&str]| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_compared_only_with_what_is_new_in_a_list() {
+    fn subjects_are_compared_only_with_what_is_new_in_a_list() {
         let directory = tempfile::tempdir().unwrap();
         let put = |text: &str| {
             let sha256 = Digest::sha256(text.as_bytes());

@@ -557,7 +557,7 @@ mod tests {
     /// Responses of lnd 0.18.3-beta.rc3, without most members that the gate doesn't read. A payment of 70,001 satoshis
     /// is in flight on the first channel. The second has never been used, so its peer has no output.
     #[test]
-    fn whoever_opened_a_channel_owns_what_the_peer_has_not() {
+    fn the_funder_of_a_channel_owns_what_the_peer_does_not() {
         for (channel, own_balance) in [
             (
                 r#"{"active":true,"channel_point":"65:0","capacity":"1000000","local_balance":"876097",

@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 /// How often [`CustodyConnection::catch_up`] looks whether the whole log was read.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const NOBODY_FOLLOWS: &str = "the task that follows the log has stopped because of a bug";
+const FOLLOWER_STOPPED: &str = "the task that follows the log has stopped because of a bug";
 /// How long the custody server has to show an entry that it says is in the log.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -110,7 +110,7 @@ impl CustodyConnection {
             // There is no reason if the thread that follows the log has panicked.
             let is_gone = self.0.stopped.has_changed().is_err();
             let reason = self.0.stopped.borrow().clone();
-            let reason = reason.or_else(|| is_gone.then(|| NOBODY_FOLLOWS.to_owned()));
+            let reason = reason.or_else(|| is_gone.then(|| FOLLOWER_STOPPED.to_owned()));
             if let Some(reason) = reason {
                 return Err(Finding::unreadable(reason));
             }
@@ -255,7 +255,7 @@ impl Log for CustodyConnection {
                     stream = streams.recv() => if let Ok(stream) = stream { wake(stream) },
                     reason = stopped.wait_for(Option::is_some) => {
                         let reason = reason.ok().and_then(|reason| reason.clone());
-                        return reason.unwrap_or_else(|| NOBODY_FOLLOWS.to_owned());
+                        return reason.unwrap_or_else(|| FOLLOWER_STOPPED.to_owned());
                     }
                 }
             }

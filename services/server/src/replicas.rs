@@ -21,7 +21,7 @@ impl Job for Replicas {
     /// Nothing wakes the job, because the worker runs it every minute.
     async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
         let log = self.0.log();
-        if !log.commits_alone().await? {
+        if !log.commits_without_replica().await? {
             return Ok(Next::Done);
         }
         let reason = "the database's synchronous_standby_names is empty, so a failover can lose confirmed requests";

@@ -24,7 +24,7 @@ fn index(number: u16) -> Outcome<PartyIndex> {
     Ok(PartyIndex::new(number.try_into()?).map_err(|error| error.to_string())?)
 }
 
-fn aborted(abort: &dkls23_secp256k1::protocols::Abort) -> String {
+fn abort_message(abort: &dkls23_secp256k1::protocols::Abort) -> String {
     abort.description()
 }
 
@@ -91,7 +91,7 @@ pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
             &chain_3,
             |_| String::new(),
         );
-        parties.push(made.map_err(|abort| aborted(&abort))?.0);
+        parties.push(made.map_err(|abort| abort_message(&abort))?.0);
     }
     Ok(parties)
 }
@@ -114,7 +114,7 @@ pub(super) fn sign(
     let mut kept = Vec::new();
     let mut private_messages = Vec::new();
     for (party, data) in signers.iter().zip(&data) {
-        let (unique, keep, sent) = party.sign_phase1(data).map_err(|abort| aborted(&abort))?;
+        let (unique, keep, sent) = party.sign_phase1(data).map_err(|abort| abort_message(&abort))?;
         kept.push((unique, keep));
         private_messages.extend(sent);
     }
@@ -127,7 +127,7 @@ pub(super) fn sign(
             .cloned()
             .collect();
         let (unique, keep, sent) =
-            party.sign_phase2(data, unique, keep, &mine).map_err(|abort| aborted(&abort))?;
+            party.sign_phase2(data, unique, keep, &mine).map_err(|abort| abort_message(&abort))?;
         kept_2.push((unique, keep));
         private_messages_2.extend(sent);
     }
@@ -140,14 +140,14 @@ pub(super) fn sign(
             .cloned()
             .collect();
         let (x_coord, sum) =
-            party.sign_phase3(data, unique, keep, &mine).map_err(|abort| aborted(&abort))?;
+            party.sign_phase3(data, unique, keep, &mine).map_err(|abort| abort_message(&abort))?;
         x_coords.push(x_coord);
         sums.push(sum);
     }
     let mut signatures = Vec::new();
     for ((party, data), x_coord) in signers.iter().zip(&data).zip(&x_coords) {
         let (signature, _) =
-            party.sign_phase4(data, x_coord, &sums, true).map_err(|abort| aborted(&abort))?;
+            party.sign_phase4(data, x_coord, &sums, true).map_err(|abort| abort_message(&abort))?;
         signatures.push(signature);
     }
     Ok(signatures)
@@ -196,7 +196,7 @@ pub(super) fn refresh(parties: &[Party]) -> Outcome<Vec<Party>> {
         let made = party.refresh_complete_phase4(
             &session, point, &proofs, zero, &zero_2, &zero_3, mul, &set_ups,
         );
-        renewed.push(made.map_err(|abort| aborted(&abort))?);
+        renewed.push(made.map_err(|abort| abort_message(&abort))?);
     }
     Ok(renewed)
 }

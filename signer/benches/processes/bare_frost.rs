@@ -27,7 +27,7 @@ fn others<T: Clone>(sent: &BTreeMap<Identifier, T>, me: Identifier) -> BTreeMap<
 }
 
 /// Returns the private packages addressed to `me`, by sender. `dealt` is by sender, then receiver.
-fn to<T: Clone>(
+fn addressed_to<T: Clone>(
     dealt: &BTreeMap<Identifier, BTreeMap<Identifier, T>>,
     me: Identifier,
 ) -> BTreeMap<Identifier, T> {
@@ -54,7 +54,7 @@ impl Parties {
         let mut packages = BTreeMap::new();
         let mut public = None;
         for (id, secret) in &second {
-            let made = dkg::part3(secret, &others(&broadcasts, *id), &to(&dealt, *id)).unwrap();
+            let made = dkg::part3(secret, &others(&broadcasts, *id), &addressed_to(&dealt, *id)).unwrap();
             packages.insert(*id, made.0);
             public = Some(made.1);
         }
@@ -84,7 +84,7 @@ impl Parties {
         let mut public = None;
         for (id, secret) in &second {
             let broadcasts = others(&broadcasts, *id);
-            let dealt = to(&dealt, *id);
+            let dealt = addressed_to(&dealt, *id);
             let old = self.public.clone();
             let own = self.packages[id].clone();
             let made = refresh::refresh_dkg_shares(secret, &broadcasts, &dealt, old, own).unwrap();

@@ -18,14 +18,14 @@ use super::process::{Coordinator, Link, Process};
 /// A signer: either a child process reached over TLS, or an instance in this process.
 enum Peer {
     Process(Box<Link>),
-    Here(Box<Signer>),
+    InProcess(Box<Signer>),
 }
 
 /// Whether signers run in their own processes or all in this one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Where {
+pub(crate) enum Placement {
     Processes,
-    Here,
+    InProcess,
 }
 
 /// Running signers, and the log that they follow.
@@ -43,7 +43,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Initializes a log that begins at `time`, and starts its signers.
-    pub(crate) fn start(root: &Path, participants: u16, at: Where, time: Timestamp) -> Self {
+    pub(crate) fn start(root: &Path, participants: u16, at: Placement, time: Timestamp) -> Self {
         let coordinator = Coordinator::new();
         let mut processes: Vec<_> =
             (1..=usize::from(participants)).map(|number| Process::make(root, number)).collect();
@@ -53,8 +53,8 @@ impl Cluster {
         for process in &mut processes {
             process.pin(genesis, &coordinator);
             peers.push(match at {
-                Where::Processes => Peer::Process(Box::new(process.start(&coordinator))),
-                Where::Here => Peer::Here(Box::new(process.here(genesis))),
+                Placement::Processes => Peer::Process(Box::new(process.start(&coordinator))),
+                Placement::InProcess => Peer::InProcess(Box::new(process.in_process(genesis))),
             });
         }
         let ids = processes.iter().map(|signer| signer.enrollment().id).collect();
@@ -93,13 +93,13 @@ impl Cluster {
                     link.send(&body);
                     responses.push((signer, None));
                 }
-                Peer::Here(here) => responses.push((signer, Some(here.respond(&body)))),
+                Peer::InProcess(in_process) => responses.push((signer, Some(in_process.respond(&body)))),
             }
         }
         let response = |(signer, response): (usize, Option<Vec<u8>>)| {
             let response = response.unwrap_or_else(|| match &mut self.peers[signer] {
                 Peer::Process(link) => link.receive(),
-                Peer::Here(_) => Vec::new(),
+                Peer::InProcess(_) => Vec::new(),
             });
             serde_json::from_slice(&response).unwrap()
         };

@@ -52,7 +52,7 @@ impl Costs {
     }
 
     /// Returns the median of each field, computed independently.
-    pub(crate) fn typical(&self) -> Cost {
+    pub(crate) fn median(&self) -> Cost {
         let median = |part: fn(&Cost) -> u64| {
             let mut values: Vec<u64> = self.0.iter().map(part).collect();
             values.sort_unstable();
@@ -67,7 +67,7 @@ impl Costs {
 }
 
 /// Returns the CPU time of a process's live threads, in nanoseconds. `process` is a PID or `self`.
-fn processor(process: &str) -> u64 {
+fn cpu_time(process: &str) -> u64 {
     let tasks = fs::read_dir(format!("/proc/{process}/task")).unwrap();
     let run = tasks.filter_map(|task| {
         // The thread may have exited since the directory was listed.
@@ -89,7 +89,7 @@ impl Meter {
     fn read(processes: &[String]) -> (u64, u64) {
         // The kernel updates a running thread's counter only when the thread is descheduled.
         std::thread::yield_now();
-        (processes.iter().map(|id| processor(id)).sum(), processor("self"))
+        (processes.iter().map(|id| cpu_time(id)).sum(), cpu_time("self"))
     }
 
     /// Starts measuring this process and the processes with the given PIDs.

@@ -9,7 +9,7 @@ use std::time::Instant;
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 
-use super::cluster::{Cluster, Where};
+use super::cluster::{Cluster, Placement};
 use super::cost::{Costs, cost, ms, times};
 use super::{Kind, directory};
 
@@ -40,7 +40,7 @@ impl LongLog {
     fn make(kind: Kind, length: u64) -> Self {
         let (_, disk) = super::disks().pop().unwrap();
         let root = directory(&disk);
-        let mut cluster = Cluster::start(root.path(), SIZE.1, Where::Processes, clock());
+        let mut cluster = Cluster::start(root.path(), SIZE.1, Placement::Processes, clock());
         let key = cluster.request_key(kind, SIZE);
         cluster.create_key(key);
         let wallet = cluster.create_wallet(kind, key, SIZE);
@@ -99,10 +99,10 @@ pub(crate) fn measure(kind: Kind) {
             }
         }
     }
-    let first = (logs[0].signing.typical(), logs[0].reading.typical());
+    let first = (logs[0].signing.median(), logs[0].reading.median());
     for old in &logs {
-        let signing = old.signing.typical();
-        let reading = old.reading.typical();
+        let signing = old.signing.median();
+        let reading = old.reading.median();
         println!(
             "{} after {} entries: signature {} = {}, processor {} = {}; reading its payment {} = {}, \
              processor {} = {}",

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use strongroom_domain_testkit::names::clock;
 
-use super::cluster::{Cluster, Where};
+use super::cluster::{Cluster, Placement};
 use super::cost::{Cost, Costs, cost, ms, times};
 use super::{Kind, Size, bare_ecdsa, bare_frost, directory};
 
@@ -47,7 +47,7 @@ impl Bare {
 }
 
 /// Prints our cost of an operation next to the bare library's.
-fn say(subject: &str, what: &str, ours: Cost, bare: Cost) {
+fn print_result(subject: &str, what: &str, ours: Cost, bare: Cost) {
     println!(
         "{subject} {what}: {} = {} bare ({}); processor: signers {} + coordinator {} = {} bare ({})",
         ms(ours.wall),
@@ -72,7 +72,7 @@ fn without_checkpoints(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) ->
 /// Benchmarks one protocol and key size, with the signers' files under `disk`, labeled `name`.
 pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     let root = directory(disk);
-    let mut cluster = Cluster::start(root.path(), size.1, Where::Processes, clock());
+    let mut cluster = Cluster::start(root.path(), size.1, Placement::Processes, clock());
     let subject = format!("{} {} of {}, {name}", kind.name(), size.0, size.1);
     let ids = cluster.process_ids();
 
@@ -87,7 +87,7 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
         bare.push(cost);
         made.push((key, parties));
     }
-    say(&subject, "DKG", ours.typical(), bare.typical());
+    print_result(&subject, "DKG", ours.median(), bare.median());
     let (key, parties) = made.pop().unwrap();
 
     let wallet = cluster.create_wallet(kind, key, size);
@@ -107,8 +107,8 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
             Costs::push(&mut readings, reading);
         }
     }
-    say(&subject, "signature", ours.typical(), bare.typical());
-    say(&subject, "reading its payment", readings.typical(), bare.typical());
+    print_result(&subject, "signature", ours.median(), bare.median());
+    print_result(&subject, "reading its payment", readings.median(), bare.median());
 
     let mut ours = Costs::default();
     let mut bare = Costs::default();
@@ -117,5 +117,5 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
         ours.push(without_checkpoints(&mut cluster, |cluster| cluster.refresh(key, epoch)));
         bare.push(cost(&[], || parties.refresh()).0);
     }
-    say(&subject, "refresh", ours.typical(), bare.typical());
+    print_result(&subject, "refresh", ours.median(), bare.median());
 }

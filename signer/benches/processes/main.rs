@@ -70,9 +70,9 @@ impl Kind {
 }
 
 /// The command-line arguments, which filter by part, key size and scheme.
-struct Wanted(Vec<String>);
+struct Filter(Vec<String>);
 
-impl Wanted {
+impl Filter {
     /// Returns whether `name` is selected. If no member of its `group` was given, all are selected.
     fn has(&self, group: &[&str], name: &str) -> bool {
         !group.iter().any(|member| self.0.iter().any(|word| word == member))
@@ -96,7 +96,7 @@ fn directory(parent: &std::path::Path) -> tempfile::TempDir {
 }
 
 fn main() {
-    let wanted = Wanted(std::env::args().skip(1).filter(|word| word != "--bench").collect());
+    let wanted = Filter(std::env::args().skip(1).filter(|word| word != "--bench").collect());
     let parts = ["keys", "throughput", "growth"];
     let sizes: Vec<String> = SIZES.iter().map(|(t, n)| format!("{t}-of-{n}")).collect();
     let sizes: Vec<&str> = sizes.iter().map(String::as_str).collect();

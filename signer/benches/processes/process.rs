@@ -129,7 +129,7 @@ impl Process {
     }
 
     /// Opens this signer's data in the current process, instead of spawning a child.
-    pub(crate) fn here(&self, genesis: Digest) -> Signer {
+    pub(crate) fn in_process(&self, genesis: Digest) -> Signer {
         let passphrase = read_secret(&self.directory.join("passphrase")).unwrap();
         let (identity, sealer) = Identity::open(&self.data(), &passphrase).unwrap();
         let directory = self.data();

@@ -8,7 +8,7 @@ use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
-use super::cluster::{Cluster, Where};
+use super::cluster::{Cluster, Placement};
 use super::cost::{cost, ms, times};
 use super::sessions::frost_round;
 use super::{Kind, bare_frost, directory};
@@ -24,7 +24,7 @@ pub(crate) fn measure(kind: Kind) {
     let (_, memory) = super::disks().pop().unwrap();
     let root = directory(&memory);
     let size = (2, 3);
-    let mut cluster = Cluster::start(root.path(), size.1, Where::Here, clock());
+    let mut cluster = Cluster::start(root.path(), size.1, Placement::InProcess, clock());
     let key = cluster.request_key(kind, size);
     cluster.create_key(key);
     let wallet = cluster.create_wallet(kind, key, size);
@@ -62,9 +62,9 @@ pub(crate) fn measure(kind: Kind) {
         cluster.confirm_payment(&wallet, &request, signed);
         // The first payment is a warm-up: it decrypts the shares and fills caches.
         if number > 0 {
-            let [extend, cosign, cover] = updating[..] else { panic!() };
+            let [extend, cosign, checkpoint] = updating[..] else { panic!() };
             for (sum, part) in
-                spent.iter_mut().zip([extend, cosign, cover, committing, signing, alone])
+                spent.iter_mut().zip([extend, cosign, checkpoint, committing, signing, alone])
             {
                 *sum += part;
             }

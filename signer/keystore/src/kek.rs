@@ -189,8 +189,8 @@ fn name_id(parts: &[&[u8]]) -> [u8; 8] {
 
 impl From<HsmError> for WrapError {
     fn from(error: HsmError) -> Self {
-        use HsmError::{KeyUnfit, SealedByOther, Unopened};
-        if matches!(error, Unopened { .. } | SealedByOther { .. } | KeyUnfit { .. }) {
+        use HsmError::{KeyUnfit, SealedWithOtherKey, DecryptionFailed};
+        if matches!(error, DecryptionFailed { .. } | SealedWithOtherKey { .. } | KeyUnfit { .. }) {
             return Self::Refused(error.to_string());
         }
         // Anything else is retryable, because an operator can repair the HSM while the service

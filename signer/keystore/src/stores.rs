@@ -29,7 +29,7 @@ pub enum KeyStoresError {
     Vault(#[from] VaultError),
     /// `[sealing]` refers to an HSM or Vault that is not configured.
     #[error("[sealing] names a key in {0}, but none is configured")]
-    Nowhere(&'static str),
+    NotConfigured(&'static str),
 }
 
 /// The HSM and the Vault that hold a service's keys.
@@ -61,11 +61,11 @@ impl KeyStores {
         Ok(match sealing {
             Sealing::Passphrase(file) => KeySource::Passphrase(Arc::new(read_secret(file)?)),
             Sealing::Hsm(label) => {
-                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("an HSM"))?;
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::NotConfigured("an HSM"))?;
                 KeySource::External(Arc::new(HsmKek::new(hsm, label.clone())))
             }
             Sealing::Vault(name) => {
-                let vault = self.vault.clone().ok_or(KeyStoresError::Nowhere("a Vault"))?;
+                let vault = self.vault.clone().ok_or(KeyStoresError::NotConfigured("a Vault"))?;
                 KeySource::External(Arc::new(VaultKek::new(vault, name.clone())))
             }
         })
@@ -80,11 +80,11 @@ impl KeyStores {
         Ok(match sealing {
             Sealing::Passphrase(file) => Arc::new(WrappingPassphrase::new(read_secret(file)?)),
             Sealing::Hsm(label) => {
-                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("an HSM"))?;
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::NotConfigured("an HSM"))?;
                 Arc::new(HsmKeys { hsm, prefix: label.clone() })
             }
             Sealing::Vault(name) => {
-                let vault = self.vault.clone().ok_or(KeyStoresError::Nowhere("a Vault"))?;
+                let vault = self.vault.clone().ok_or(KeyStoresError::NotConfigured("a Vault"))?;
                 Arc::new(VaultKeys { vault, prefix: name.clone() })
             }
         })

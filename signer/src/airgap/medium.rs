@@ -123,7 +123,7 @@ fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, M
 
 /// Passes `request` to the signer, which verifies and stores its contents.
 fn accept(signer: &Signer, request: SignerRequest) -> Result<(), MediumError> {
-    let response = signer.carry_out(request);
+    let response = signer.handle_request(request);
     let verified = signer.position();
     if let SignerResponse::Refused(refusal) = response {
         return Err(MediumError::Refused { verified, refusal });

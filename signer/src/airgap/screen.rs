@@ -22,7 +22,7 @@ impl<'a> Screen<'a> {
     ///
     /// Some text comes from the log or from removable media, and must not be able to move the
     /// cursor or erase what the custodians should read.
-    pub fn say(&mut self, text: &str) -> io::Result<()> {
+    pub fn print_line(&mut self, text: &str) -> io::Result<()> {
         let is_forbidden = |character: char| character.is_control() && character != '\n';
         let mut parts = text.split(is_forbidden);
         write!(self.out, "{}", parts.next().unwrap_or_default())?;
@@ -42,7 +42,7 @@ impl<'a> Screen<'a> {
     /// # Errors
     ///
     /// [`io::ErrorKind::UnexpectedEof`] at the end of the input.
-    pub fn ask(&mut self, question: &str) -> io::Result<Zeroizing<String>> {
+    pub fn prompt(&mut self, question: &str) -> io::Result<Zeroizing<String>> {
         write!(self.out, "{question} ")?;
         self.out.flush()?;
         // Allocate up front, because reallocating would leave a copy of a secret in memory.
@@ -62,7 +62,7 @@ mod tests {
     fn a_text_cannot_wipe_what_was_shown_before() {
         let mut input = &b""[..];
         let mut out = Vec::new();
-        Screen::new(&mut input, &mut out).say("Ü\n\x1b[2Jb").unwrap();
+        Screen::new(&mut input, &mut out).print_line("Ü\n\x1b[2Jb").unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "Ü\n\u{fffd}[2Jb\n");
     }
 }

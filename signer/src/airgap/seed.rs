@@ -58,7 +58,7 @@ pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhras
         if ask_for_mnemonic(screen)?.entropy() == entropy {
             return Ok(mnemonic);
         }
-        screen.say("These are other words. Compare the steel with the screen.")?;
+        screen.print_line("These are other words. Compare the steel with the screen.")?;
     }
 }
 
@@ -67,9 +67,9 @@ pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhras
 /// host reveals its part first, so that it can't choose it to fit the rolls.
 fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
     let host_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
-    screen.say(&format!("Write down the host's part first:\n{}", host_part.expose()))?;
+    screen.print_line(&format!("Write down the host's part first:\n{}", host_part.expose()))?;
     loop {
-        let line = screen.ask(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
+        let line = screen.prompt(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
         // Allocate up front, because reallocating would leave a copy in memory.
         let mut both_parts = Zeroizing::new(String::with_capacity(2 * ENTROPY_BYTES + line.len()));
         both_parts.push_str(host_part.expose());
@@ -78,24 +78,24 @@ fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
         if rolls.len() == ROLLS && rolls.bytes().all(|roll| (b'1'..=b'6').contains(&roll)) {
             let entropy = Secret::new(Sha256::digest(both_parts.as_bytes()).to_vec());
             let sha256 = SecretText::new(hex::encode(entropy.expose()));
-            screen.say(&format!(
+            screen.print_line(&format!(
                 "SHA-256 of both, which the words stand for:\n{}",
                 sha256.expose()
             ))?;
             return Ok(entropy);
         }
-        screen.say(&format!("These are not {ROLLS} numbers from 1 to 6."))?;
+        screen.print_line(&format!("These are not {ROLLS} numbers from 1 to 6."))?;
     }
 }
 
 /// Shows the mnemonic, and clears the screen once it is stamped, so that the custodians must type
 /// it back from the steel.
 fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedError> {
-    screen.say("\nStamp these words into steel, in this order:\n")?;
+    screen.print_line("\nStamp these words into steel, in this order:\n")?;
     for (number, word) in (1..).zip(mnemonic.to_text().expose().split(' ')) {
-        screen.say(&format!("{number:>3}  {word}"))?;
+        screen.print_line(&format!("{number:>3}  {word}"))?;
     }
-    screen.ask("\nPress Enter when all of them are there.")?;
+    screen.prompt("\nPress Enter when all of them are there.")?;
     screen.wipe()?;
     Ok(())
 }
@@ -103,10 +103,10 @@ fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), S
 /// Prompts until the custodians type a mnemonic with a valid checksum.
 fn ask_for_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     loop {
-        let line = screen.ask("Type all words from the steel, with spaces between them:")?;
+        let line = screen.prompt("Type all words from the steel, with spaces between them:")?;
         match SeedPhrase::parse(&SecretText::new(line.to_string())) {
             Ok(mnemonic) => return Ok(mnemonic),
-            Err(error) => screen.say(&error.to_string())?,
+            Err(error) => screen.print_line(&error.to_string())?,
         }
     }
 }

@@ -86,8 +86,8 @@ fn is_past(began_at: Timestamp, now: Timestamp) -> bool {
 
 /// Returns a lower bound on the true time. This signer's clock may temporarily be far ahead, but
 /// entries are never postdated.
-fn earliest_now(happened: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
-    happened.time.min(now)
+fn earliest_now(recorded: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
+    recorded.time.min(now)
 }
 
 /// Tracks the arrival times that still matter: those of unfinished waiting periods and of late
@@ -151,39 +151,39 @@ impl Arrivals {
     /// proposal.
     pub fn note(
         &mut self,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         state: &State,
         me: SignerId,
         now: Timestamp,
     ) {
-        match (happened.stream, happened.event) {
+        match (recorded.stream, recorded.event) {
             (Stream::Transfer(id), Event::Transfer(event)) => {
-                self.note_transfer_event(id, event, happened, state, now);
+                self.note_transfer_event(id, event, recorded, state, now);
             }
             (Stream::Proposal(id), Event::Proposal(ProposalEvent::QuorumReached(_)))
                 if delay_of_policy(state, id) > 0 =>
             {
-                let wait = self.record_waiting_time(WaitStart::Policy(id), happened, now);
+                let wait = self.record_waiting_time(WaitStart::Policy(id), recorded, now);
                 self.waits.insert(WaitStart::Policy(id), wait);
             }
             (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
                 // No transaction is signed until a policy's delay has elapsed by this signer's
                 // clock (see `require_waited`), so prune only delays that have certainly elapsed.
-                let earliest_now = earliest_now(happened, now);
+                let earliest_now = earliest_now(recorded, now);
                 self.policies.retain(|(wait, delay_s)| {
                     wait.starts_at().plus_seconds(*delay_s) > earliest_now
                 });
                 let waited = self.waits.remove(&WaitStart::Policy(changed.proposal));
                 let delay_s = delay_of_policy(state, changed.proposal);
                 self.policies.extend(waited.map(|wait| (wait, delay_s)));
-                self.note_destinations(changed, happened, state, now);
+                self.note_destinations(changed, recorded, state, now);
             }
             // The quorum that enrolled this signer knew the policy, and the other signers counted
             // the earlier requests. But time-locked transfers must still wait by this signer's
             // clock.
             (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
                 if matches!(&changed.change, SignerChange::Enroll(signer) if signer.id == me) {
-                    self.trust_dates_until(happened.head.position.get());
+                    self.trust_dates_until(recorded.head.position.get());
                 }
             }
             (Stream::Proposal(id), Event::Proposal(_))
@@ -200,22 +200,22 @@ impl Arrivals {
         &mut self,
         id: TransferId,
         event: &TransferEvent,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         state: &State,
         now: Timestamp,
     ) {
         if let TransferEvent::Requested(requested) = event {
-            self.note_request(requested, happened, state, now);
+            self.note_request(requested, recorded, state, now);
         } else if let TransferEvent::Approved(_) = event {
             let request = state.transfers.get(&id).and_then(Transfer::request);
             let start = WaitStart::Transfer(id);
             if request.is_some_and(|request| request.delay_s > 0) {
-                let wait = self.record_waiting_time(start, happened, now);
+                let wait = self.record_waiting_time(start, recorded, now);
                 self.waits.insert(start, wait);
                 return;
             }
             // There is no time lock now, but a stricter policy may still impose one later.
-            let wait = self.waiting_time(start, happened, now);
+            let wait = self.waiting_time(start, recorded, now);
             if wait.is_late() {
                 self.waits.insert(start, wait);
             }
@@ -231,16 +231,16 @@ impl Arrivals {
     fn note_request(
         &mut self,
         requested: &Requested,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         state: &State,
         now: Timestamp,
     ) {
-        let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), happened, now);
+        let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), recorded, now);
         if self.counts_from_arrival(&wait, now) {
             let sight =
                 SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
-            let requested = usage::CountedRequest::from_event(requested, happened.time);
-            self.late.note(&state.usage, requested, sight, earliest_now(happened, now));
+            let requested = usage::CountedRequest::from_event(requested, recorded.time);
+            self.late.note(&state.usage, requested, sight, earliest_now(recorded, now));
         }
     }
 
@@ -249,7 +249,7 @@ impl Arrivals {
     fn note_destinations(
         &mut self,
         changed: &PolicyChanged,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         state: &State,
         now: Timestamp,
     ) {
@@ -258,7 +258,7 @@ impl Arrivals {
         let is_on_allowlist = |(network, address): &(Network, Address)| {
             since.get(network).is_some_and(|addresses| addresses.contains_key(address))
         };
-        let earliest_now = earliest_now(happened, now);
+        let earliest_now = earliest_now(recorded, now);
         self.listed.retain(|_, (wait, addresses)| {
             wait.starts_at().plus_seconds(MAX_WAIT_S) > earliest_now
                 && addresses.iter().any(is_on_allowlist)
@@ -266,13 +266,13 @@ impl Arrivals {
         let listed = since.iter().flat_map(|(network, addresses)| {
             addresses.iter().map(move |address| (*network, address))
         });
-        let new = listed.filter(|(_, (_, since))| **since == happened.time);
+        let new = listed.filter(|(_, (_, since))| **since == recorded.time);
         let new: BTreeSet<_> =
             new.map(|(network, (address, _))| (network, address.clone())).collect();
         if new.is_empty() {
             return;
         }
-        let wait = self.record_waiting_time(WaitStart::Listed(changed.proposal), happened, now);
+        let wait = self.record_waiting_time(WaitStart::Listed(changed.proposal), recorded, now);
         if self.counts_from_arrival(&wait, now) {
             self.listed.insert(changed.proposal, (wait, new));
         }
@@ -298,26 +298,26 @@ impl Arrivals {
     fn waiting_time(
         &mut self,
         start: WaitStart,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         now: Timestamp,
     ) -> WaitingTime {
-        let position = happened.head.position.get();
+        let position = recorded.head.position.get();
         self.newest = position;
         // A clock that was set back must not make entries look older than they are.
         let now = now.max(self.latest);
         let marked = self.marks.arrived_by(position).map_or(now, |arrived| arrived.min(now));
         let arrived_by = self.starts.get(&start).map_or(marked, |starts_at| marked.min(*starts_at));
-        WaitingTime { position, dated: happened.time, arrived_by }
+        WaitingTime { position, dated: recorded.time, arrived_by }
     }
 
     /// Like [`Self::waiting_time`], and also queues the start time for the journal.
     fn record_waiting_time(
         &mut self,
         start: WaitStart,
-        happened: RecordedEvent<'_>,
+        recorded: RecordedEvent<'_>,
         now: Timestamp,
     ) -> WaitingTime {
-        let wait = self.waiting_time(start, happened, now);
+        let wait = self.waiting_time(start, recorded, now);
         if !self.starts.contains_key(&start) && !is_past(wait.starts_at(), now) {
             self.unwritten.push(Arrival { start, starts_at: wait.starts_at() });
         }

@@ -27,7 +27,7 @@ fn scalar(bytes: [u8; 32]) -> Secret {
 }
 
 /// Returns the mnemonics of the officers numbered `who` (from 1), as they would type them in.
-fn typed(split: &Split, who: &[u16]) -> BackupShards {
+fn mnemonics_of(split: &Split, who: &[u16]) -> BackupShards {
     let shard = |number: &u16| (*number, split.shards[usize::from(*number) - 1].to_text());
     who.iter().map(shard).collect()
 }
@@ -56,10 +56,10 @@ proptest! {
             let split = split(protocol, &secret, officers, threshold).unwrap();
             prop_assert_eq!(split.commitment.len(), usize::from(threshold));
             let who: Vec<u16> = who.iter().copied().collect();
-            let rebuilt = rebuild(protocol, &split.commitment, &typed(&split, &who)).unwrap();
+            let rebuilt = rebuild(protocol, &split.commitment, &mnemonics_of(&split, &who)).unwrap();
             prop_assert!(rebuilt == secret);
             let few = usize::from(threshold) - 1;
-            let refusal = rebuild(protocol, &split.commitment, &typed(&split, &who[..few])).err();
+            let refusal = rebuild(protocol, &split.commitment, &mnemonics_of(&split, &who[..few])).err();
             let needed = usize::from(threshold);
             prop_assert_eq!(refusal, Some(BackupError::TooFew { actual: few, needed }));
         }
@@ -81,13 +81,13 @@ proptest! {
         let ours = split(protocol, &scalar(first), 3, 2).unwrap();
         for other in [scalar(second), scalar(first)] {
             let other = split(protocol, &other, 3, 2).unwrap();
-            let mut shards = typed(&ours, &[1]);
-            shards.extend(typed(&other, &[2]));
+            let mut shards = mnemonics_of(&ours, &[1]);
+            shards.extend(mnemonics_of(&other, &[2]));
             let refusal = rebuild(protocol, &ours.commitment, &shards).err();
             prop_assert_eq!(refusal, Some(BackupError::Foreign { number: 2, wrong_word: None }));
         }
         // Officer 1's shard, presented as officer 2's.
-        let swapped = typed(&ours, &[1]).remove(&1).unwrap();
+        let swapped = mnemonics_of(&ours, &[1]).remove(&1).unwrap();
         let refusal = check(protocol, &ours.commitment, 2, &swapped).err();
         prop_assert_eq!(refusal, Some(BackupError::Foreign { number: 2, wrong_word: None }));
     }
@@ -102,7 +102,7 @@ fn a_changed_word_is_refused_and_located() {
     for (place, other) in [(0, "zoo"), (7, "abandon"), (23, "zebra"), (4, "strongroom")] {
         let mut words: Vec<&str> = right.expose().split(' ').collect();
         words[place] = other;
-        let mut shards = typed(&split, &[1]);
+        let mut shards = mnemonics_of(&split, &[1]);
         shards.insert(2, SecretText::new(words.join(" ")));
         let refusal = rebuild(protocol, &split.commitment, &shards).err().unwrap();
         if let BackupError::Mnemonic { source, .. } = &refusal {
@@ -161,11 +161,11 @@ fn a_backup_needs_at_least_two_officers() {
 }
 
 #[test]
-fn only_keys_held_as_shares_are_backed_up_in_shards() {
+fn only_mpc_keys_are_backed_up_in_shards() {
     for protocol in Protocol::ALL {
         let refusal = split(protocol, &scalar([1; 32]), 3, 2).err();
-        let in_shares = matches!(protocol.scheme(), strongroom_domain::key::KeyScheme::Threshold);
-        let wanted = if in_shares { None } else { Some(BackupError::Protocol(protocol)) };
+        let is_mpc = matches!(protocol.scheme(), strongroom_domain::key::KeyScheme::Threshold);
+        let wanted = if is_mpc { None } else { Some(BackupError::Protocol(protocol)) };
         assert_eq!(refusal, wanted);
     }
 }
@@ -174,7 +174,7 @@ fn only_keys_held_as_shares_are_backed_up_in_shards() {
 fn a_malformed_commitment_is_refused() {
     let protocol = Protocol::FrostSecp256k1Tr;
     let split = split(protocol, &scalar([5; 32]), 2, 2).unwrap();
-    let shards = typed(&split, &[1, 2]);
+    let shards = mnemonics_of(&split, &[1, 2]);
     let mut wrong = split.commitment.clone();
     wrong[1] = Bytes(vec![2; 32]);
     assert_eq!(rebuild(protocol, &wrong, &shards).err(), Some(BackupError::Commitment));

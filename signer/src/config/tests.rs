@@ -24,7 +24,7 @@ fn settings_name_exactly_one_sealing_key() {
     let vault = read(&format!("[sealing]\nvault_key = 'k.1'\n{VAULT}"));
     assert_eq!(vault, Ok(Sealing::Vault("k.1".to_owned())));
 
-    for (text, says) in [
+    for (text, expected) in [
         (String::new(), "missing field `sealing`"),
         ("[sealing]\n".to_owned(), "exactly one of"),
         (format!("[sealing]\nhsm_key = 'k'\nvault_key = 'k'\n{HSM}{VAULT}"), "exactly one of"),
@@ -36,6 +36,6 @@ fn settings_name_exactly_one_sealing_key() {
         ("[sealing]\npassphrase = 'secret'\n".to_owned(), "unknown field"),
     ] {
         let refusal = read(&text).unwrap_err();
-        assert!(refusal.contains(says), "{text:?}: {refusal}");
+        assert!(refusal.contains(expected), "{text:?}: {refusal}");
     }
 }

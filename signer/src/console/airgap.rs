@@ -97,9 +97,9 @@ pub(crate) fn init(
     let mut out = stdout();
     let screen = &mut Screen::new(&mut input, &mut out);
     let custodians = new_custodians(custodians, screen)?;
-    let second_screen = typing::SecondScreen::open()?;
+    let alternate_screen = typing::AlternateScreen::open()?;
     let mnemonic = seed::mnemonic(source, screen)?;
-    drop(second_screen);
+    drop(alternate_screen);
     let passphrase = new_passphrase();
     let enrollment = Identity::create_offline(data, name, &passphrase, &mnemonic)?;
     entrust(data, &passphrase, &custodians)?;
@@ -117,8 +117,8 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
     let passphrase = unlock(&arguments.data, &first, &second)?;
     let successors = new_custodians(&arguments.custodians, screen)?;
     hand_over(&arguments.data, &passphrase, &successors)?;
-    screen.say("From now on only these custodians can unlock this signer.")?;
-    screen.say("Destroy older copies of its disk, because those before can still unlock them.")?;
+    screen.print_line("From now on only these custodians can unlock this signer.")?;
+    screen.print_line("Destroy older copies of its disk, because those before can still unlock them.")?;
     Ok(())
 }
 
@@ -139,9 +139,9 @@ fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodi
 
 fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, Failure> {
     let hidden_input = NoEcho::input()?;
-    let typed = screen.ask(question)?;
+    let typed = screen.prompt(question)?;
     drop(hidden_input);
-    screen.say("")?;
+    screen.print_line("")?;
     Ok(Secret::new(typed.as_bytes().to_vec()))
 }
 
@@ -152,7 +152,7 @@ fn choose_two_custodians(
 ) -> Result<(Custodian, Custodian), Failure> {
     let ids = known_custodians(data)?;
     for (number, id) in (1..).zip(&ids) {
-        screen.say(&format!("{number}  {id}"))?;
+        screen.print_line(&format!("{number}  {id}"))?;
     }
     let first = choose_custodian(&ids, screen, "First custodian, type your number:")?;
     let second = choose_custodian(&ids, screen, "Second custodian, type your number:")?;
@@ -164,7 +164,7 @@ fn choose_custodian(
     screen: &mut Screen<'_>,
     question: &str,
 ) -> Result<Custodian, Failure> {
-    let number = screen.ask(question)?.parse::<usize>().ok();
+    let number = screen.prompt(question)?.parse::<usize>().ok();
     let id = number.and_then(|number| ids.get(number.checked_sub(1)?));
     let id = *id.ok_or("no custodian has this number")?;
     Ok(Custodian { id, passphrase: ask_passphrase(screen, "Your passphrase:")? })
@@ -179,7 +179,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     confirm_time(screen)?;
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
-    let seal = Label::try_from(screen.ask("Number on the seed bag:")?.to_string())?;
+    let seal = Label::try_from(screen.prompt("Number on the seed bag:")?.to_string())?;
     let signer = open_signer(arguments, &passphrase)?;
     let medium: Box<dyn BufRead> = match &arguments.medium {
         Some(path) => Box::new(BufReader::new(File::open(medium_file(path))?)),
@@ -196,7 +196,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     let closed = signer.close();
     let completed_session = completed_session?;
     closed?;
-    screen.say(&format!(
+    screen.print_line(&format!(
         "\nOffline session {} is over. Scan its responses next.",
         completed_session.number
     ))?;
@@ -214,7 +214,7 @@ fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
             "It is {time} (UTC). Press Enter if that is right, or type the time, such as \
              2026-03-17T10:42:"
         );
-        let typed = screen.ask(&question)?;
+        let typed = screen.prompt(&question)?;
         if typed.is_empty() {
             return Ok(());
         }
@@ -223,7 +223,7 @@ fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
                 CLOCK_CORRECTION
                     .store(right.micros().wrapping_sub(now().micros()), Ordering::Relaxed);
             }
-            Err(_) => screen.say("That is not a time. Type it as in the example.")?,
+            Err(_) => screen.print_line("That is not a time. Type it as in the example.")?,
         }
     }
 }
@@ -249,12 +249,12 @@ fn medium_file(path: &Path) -> PathBuf {
 /// Reads scanned QR codes from the input until the export is complete.
 fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
     let mut scan = Scan::default();
-    screen.say("Scan the codes of `strongroom airgap export --qr`.")?;
+    screen.print_line("Scan the codes of `strongroom airgap export --qr`.")?;
     loop {
-        match scan.take(&screen.ask("")?) {
+        match scan.take(&screen.prompt("")?) {
             Ok(Some(data)) => return Ok(data),
             Ok(None) => {}
-            Err(error) => screen.say(&error.to_string())?,
+            Err(error) => screen.print_line(&error.to_string())?,
         }
     }
 }
@@ -264,19 +264,19 @@ fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
 fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> Result<(), Failure> {
     let read = medium::read(signer, medium)?;
     let tree = signer.tree();
-    screen.say(&format!(
+    screen.print_line(&format!(
         "\nThe log has {} entries, {} of them new. Check words: {}",
         tree.size,
         read.entries,
         check_words(&tree.root.0)
     ))?;
-    screen.say("Compare both with somebody who runs a witness: call them now.")?;
+    screen.print_line("Compare both with somebody who runs a witness: call them now.")?;
     if let Some(refusal) = read.refused {
-        screen.say(&format!("The last checkpoint doesn't count: {refusal}"))?;
+        screen.print_line(&format!("The last checkpoint doesn't count: {refusal}"))?;
     }
-    screen.say("\nWhat has changed:")?;
+    screen.print_line("\nWhat has changed:")?;
     for change in signer.changes()? {
-        screen.say(&format!("  {change}"))?;
+        screen.print_line(&format!("  {change}"))?;
     }
     Ok(())
 }

@@ -188,9 +188,9 @@ fn confirmation(
 ) -> Result<BackedUp, Failure> {
     let state = opened.audited.state();
     let governance = state.governance.in_force()?;
-    let strangers = |id: &&UserId| !governance.users.contains_key(id);
-    if let Some(stranger) = arguments.officers.iter().find(strangers) {
-        return Err(format!("user {stranger} is not in the governance configuration").into());
+    let is_unknown = |id: &&UserId| !governance.users.contains_key(id);
+    if let Some(unknown_user) = arguments.officers.iter().find(is_unknown) {
+        return Err(format!("user {unknown_user} is not in the governance configuration").into());
     }
     let mut backup = BackedUp {
         signer: opened.id(),
@@ -212,7 +212,7 @@ fn confirmation(
 
 /// Shows a shard on the terminal's alternate screen until its officer presses Enter.
 fn show(title: &str, shard: &SeedPhrase) -> Result<(), Failure> {
-    let _screen = typing::SecondScreen::open()?;
+    let _screen = typing::AlternateScreen::open()?;
     let mut out = stdout();
     writeln!(out, "{title}\n\nWrite these words down. Nobody else may see them:\n")?;
     let text = shard.to_text();

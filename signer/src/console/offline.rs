@@ -29,7 +29,7 @@ use zeroize::Zeroizing;
 
 use super::{
     read_file,
-    typing::{SecondScreen, line},
+    typing::{AlternateScreen, line},
 };
 use crate::Failure;
 
@@ -244,7 +244,7 @@ fn new(file: &File) -> Result<(), Failure> {
     // 32 bytes of entropy make a 24-word mnemonic.
     let mnemonic = SeedPhrase::from_entropy(&Secret::random(32))?;
     let key = store_key(&file.data, &passphrase, &mnemonic)?;
-    let screen = SecondScreen::open()?;
+    let screen = AlternateScreen::open()?;
     writeln!(out, "Write these words on paper in this order. They are not shown again.\n")?;
     for (number, word) in (1..).zip(mnemonic.to_text().expose().split(' ')) {
         writeln!(out, "{number:>3}  {word}")?;
@@ -258,7 +258,7 @@ fn new(file: &File) -> Result<(), Failure> {
 
 fn restore(file: &File) -> Result<(), Failure> {
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
-    let screen = SecondScreen::open()?;
+    let screen = AlternateScreen::open()?;
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
     let mnemonic = SecretText::new(read_answer()?.to_string());
     drop(screen);

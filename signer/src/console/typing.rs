@@ -18,11 +18,11 @@ use crate::Failure;
 
 /// A guard for the terminal's alternate screen. Dropping it clears that screen and returns to the
 /// main one.
-pub(super) struct SecondScreen {
+pub(super) struct AlternateScreen {
     is_terminal: bool,
 }
 
-impl SecondScreen {
+impl AlternateScreen {
     /// Switches to the alternate screen. Fails if stdin is a terminal but stdout isn't, because
     /// typed words would then be echoed on the main screen.
     pub(super) fn open() -> Result<Self, Failure> {
@@ -38,7 +38,7 @@ impl SecondScreen {
     }
 }
 
-impl Drop for SecondScreen {
+impl Drop for AlternateScreen {
     fn drop(&mut self) {
         if self.is_terminal {
             // Clear the alternate screen and the scrollback, and switch back. Ignore errors,
@@ -62,7 +62,7 @@ pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
     let needed = usize::from(backup.threshold);
     let mut shards = BackupShards::new();
     while shards.len() < needed {
-        let _screen = SecondScreen::open()?;
+        let _screen = AlternateScreen::open()?;
         let mut out = stdout();
         if out.is_terminal() {
             writeln!(

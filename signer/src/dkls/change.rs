@@ -129,7 +129,7 @@ impl StartingShare {
                     joiner_data.iter().find(|(_, data)| !matches!(data, JoinerData::Nothing));
                 return match unexpected {
                     None => Ok(self),
-                    Some((sender, _)) => Err(other_plan(*sender)),
+                    Some((sender, _)) => Err(plan_mismatch(*sender)),
                 };
             }
         };
@@ -138,20 +138,20 @@ impl StartingShare {
             match data {
                 JoinerData::Term(term) => drop(terms.insert(sender, term)),
                 JoinerData::Nothing => {}
-                JoinerData::Common(_) => return Err(other_plan(sender)),
+                JoinerData::Common(_) => return Err(plan_mismatch(sender)),
             }
         }
         // The sum is only correct with exactly one term per helper, addressed to this participant.
         for (sender, term) in &terms {
             if term.helper != index(*sender)? || term.target != index(me)? {
-                return Err(other_plan(*sender));
+                return Err(plan_mismatch(*sender));
             }
         }
-        if let Some(stranger) = terms.keys().find(|sender| !helpers.contains(sender)) {
-            return Err(other_plan(*stranger));
+        if let Some(non_helper) = terms.keys().find(|sender| !helpers.contains(sender)) {
+            return Err(plan_mismatch(*non_helper));
         }
         if let Some(silent) = helpers.iter().find(|helper| !terms.contains_key(helper)) {
-            return Err(other_plan(*silent));
+            return Err(plan_mismatch(*silent));
         }
         let terms: Vec<_> = terms.into_values().collect();
         let party = repair_assemble(public.package(), index(me)?, &terms, |_| String::new())
@@ -180,7 +180,7 @@ fn check_repair(plan: &CeremonyPlan) -> Result<(), RoundError> {
 ///
 /// It blames no culprit, because a round 1 message may predate a log rollback, when the same epoch
 /// had a different joining participant or different helpers.
-fn other_plan(sender: u16) -> RoundError {
+fn plan_mismatch(sender: u16) -> RoundError {
     RoundError::Failed(format!(
         "participant {sender} has another plan for the joining participant and its helpers: \
         retry the reshare"
@@ -207,7 +207,7 @@ fn add_common(
 ) -> Result<StartingShare, RoundError> {
     let mut agreed: Option<Common> = None;
     for (sender, data) in joiner_data {
-        let JoinerData::Common(common) = data else { return Err(other_plan(sender)) };
+        let JoinerData::Common(common) = data else { return Err(plan_mismatch(sender)) };
         if agreed.as_ref().is_some_and(|agreed| *agreed != common) {
             let reason = "the participants sent conflicting data for the same epoch".to_owned();
             return Err(RoundError::Failed(reason));

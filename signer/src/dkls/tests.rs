@@ -42,7 +42,7 @@ fn payload() -> SigningPayload {
 }
 
 #[test]
-fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
+fn a_tampered_ceremony_message_blames_at_most_its_sender() {
     // Round 1 sends fragments. Inconsistent fragments don't reveal which sender cheated.
     let ended = generate(&Dkls23, 2, 3, |round, wire| {
         if round == 1 {
@@ -55,12 +55,12 @@ fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
             .all(|end| matches!(end, Err(RoundError::Failed(_) | RoundError::Malformed(2))))
     );
     // Rounds 2 and 3 broadcast commitments and their openings, so tampering is attributable.
-    for (round, place) in [(2, 40), (3, 50)] {
+    for (round, offset) in [(2, 40), (3, 50)] {
         let ended = generate(&Dkls23, 2, 3, |at, wire| {
             if at == round {
                 let broadcast = wire.broadcasts.get_mut(&2).unwrap();
-                let place = place.min(broadcast.len() - 1);
-                broadcast[place] ^= 1;
+                let offset = offset.min(broadcast.len() - 1);
+                broadcast[offset] ^= 1;
             }
         });
         assert_eq!(ended[&2].as_ref().err(), Some(&RoundError::OwnMessageAltered));
@@ -77,7 +77,7 @@ fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
 }
 
 #[test]
-fn a_cheating_signer_is_named() {
+fn a_cheating_signer_is_identified() {
     let shares = two_of_three(&Dkls23);
     // The last bytes are the OT extension's check value in round 1, and the adjustments in round 2.
     for round in [1, 2] {
@@ -150,7 +150,7 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
 /// After a log rollback, an epoch that first restored participant 1 can be rerun as a plain
 /// refresh. A round 1 message replayed from the first run must not incriminate its honest sender.
 #[test]
-fn a_first_message_of_another_plan_blames_nobody() {
+fn a_first_message_of_another_plan_aborts_without_blame() {
     let old = two_of_three(&Dkls23);
     let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
         if round == 1 {
@@ -245,7 +245,7 @@ fn a_proof_of_the_wrong_size_is_refused_without_a_panic() {
 }
 
 #[test]
-fn a_participant_that_leaves_out_its_proofs_is_named() {
+fn a_participant_that_omits_its_proofs_is_identified() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
         if round == 3 {
             cheat(wire, |message: &mut Round3Message| message.multiplication.enc_proofs.clear());
@@ -256,7 +256,7 @@ fn a_participant_that_leaves_out_its_proofs_is_named() {
 
 /// Reflection attack: participant 2 sends participant 1's multiplication setup back as its own.
 #[test]
-fn a_pairs_set_up_is_valid_in_one_direction_only() {
+fn a_reflected_multiplication_setup_is_rejected() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
         if round == 3 {
             let mut reflected = read::<Round3Message>(wire, 1, 2).multiplication.clone();
@@ -282,7 +282,7 @@ fn fails_without_blame(shares: &Shares, first: &SigningSession, second: &Signing
 /// The server must not be able to frame an honest signer by giving the signers different session
 /// IDs, hashes or numbers of hashes.
 #[test]
-fn signers_that_see_different_sessions_blame_nobody() {
+fn signers_that_see_different_sessions_abort_without_blame() {
     let shares = two_of_three(&Dkls23);
     let other_hash = SigningPayload { path: None, message: vec![8; 32] };
     for other in [
@@ -307,7 +307,7 @@ fn fails_after_disagreement(alter: impl FnOnce(&mut Party)) {
 }
 
 #[test]
-fn participants_with_different_chain_codes_blame_nobody() {
+fn participants_with_different_chain_codes_abort_without_blame() {
     fails_after_disagreement(|party| party.derivation_data.chain_code[0] ^= 1);
 }
 
@@ -319,7 +319,7 @@ fn a_signing_session_is_bound_to_the_ceremony_of_its_shares() {
 /// A restarted signer no longer knows its past session IDs, so the server can reuse one and replay
 /// that session's messages.
 #[test]
-fn a_replay_under_the_same_session_id_blames_nobody() {
+fn a_replay_under_the_same_session_id_aborts_without_blame() {
     let shares = two_of_three(&Dkls23);
     let session = session(&[1, 2], 1, &[payload()]);
     let mut recorded = Vec::new();
@@ -384,22 +384,22 @@ fn samples() -> &'static Samples {
 }
 
 /// Returns whether `bytes` are either rejected as malformed or the canonical encoding of a `T`.
-fn survives<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
+fn is_rejected_or_canonical<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     match decode::<T>(bytes, 7) {
         Ok(value) => encode(&value).unwrap() == bytes,
         Err(error) => error == RoundError::Malformed(7),
     }
 }
 
-fn all_survive(bytes: &[u8]) -> bool {
-    survives::<Round1Message>(bytes)
-        && survives::<Commitments>(bytes)
-        && survives::<SeedCommitment>(bytes)
-        && survives::<Openings>(bytes)
-        && survives::<Round3Message>(bytes)
-        && survives::<Vec<TransmitPhase1to2>>(bytes)
-        && survives::<Vec<TransmitPhase2to3<Secp256k1>>>(bytes)
-        && survives::<(Party, PublicKeyPackage)>(bytes)
+fn all_rejected_or_canonical(bytes: &[u8]) -> bool {
+    is_rejected_or_canonical::<Round1Message>(bytes)
+        && is_rejected_or_canonical::<Commitments>(bytes)
+        && is_rejected_or_canonical::<SeedCommitment>(bytes)
+        && is_rejected_or_canonical::<Openings>(bytes)
+        && is_rejected_or_canonical::<Round3Message>(bytes)
+        && is_rejected_or_canonical::<Vec<TransmitPhase1to2>>(bytes)
+        && is_rejected_or_canonical::<Vec<TransmitPhase2to3<Secp256k1>>>(bytes)
+        && is_rejected_or_canonical::<(Party, PublicKeyPackage)>(bytes)
         && DklsPublic::from_bytes(bytes).map_or(true, |public| public.to_bytes().unwrap() == bytes)
 }
 
@@ -433,35 +433,35 @@ proptest! {
 
     #[test]
     fn any_bytes_are_refused_or_canonical(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
-        prop_assert!(all_survive(&bytes));
+        prop_assert!(all_rejected_or_canonical(&bytes));
     }
 
     #[test]
     fn a_changed_message_is_refused_or_canonical(
-        which in 0_usize..10, place in any::<prop::sample::Index>(), flip in 1_u8.., cut in any::<bool>(),
+        which in 0_usize..10, offset in any::<prop::sample::Index>(), flip in 1_u8.., cut in any::<bool>(),
     ) {
         let samples = samples();
         let mut messages = vec![samples.public.clone()];
         messages.extend(samples.ceremony.iter().cloned());
         messages.extend(samples.private_messages.iter().chain(&samples.signing).cloned());
         let mut bytes = messages[which % messages.len()].clone();
-        let place = place.index(bytes.len());
-        if cut { bytes.truncate(place) } else { bytes[place] ^= flip }
-        prop_assert!(all_survive(&bytes));
+        let offset = offset.index(bytes.len());
+        if cut { bytes.truncate(offset) } else { bytes[offset] ^= flip }
+        prop_assert!(all_rejected_or_canonical(&bytes));
     }
 
     /// A signer rejects a tampered message with an error, never with a panic.
     #[test]
     fn a_signer_survives_any_message(
-        round in 1_usize..=2, place in any::<prop::sample::Index>(), flip in 1_u8..,
+        round in 1_usize..=2, offset in any::<prop::sample::Index>(), flip in 1_u8..,
     ) {
         let samples = samples();
         let share = DklsShare::from_bytes(&Secret::new(samples.share.clone())).unwrap();
         let session = session(&[1, 2], 2, &[payload()]);
         let (waiting, _) = crate::threshold::KeyShare::start_signing(&share, &session).unwrap();
         let mut bytes = samples.signing[round - 1].clone();
-        let place = place.index(bytes.len());
-        bytes[place] ^= flip;
+        let offset = offset.index(bytes.len());
+        bytes[offset] ^= flip;
         let (broadcasts, private_messages) =
             (ByParticipant::new(), [(2, Secret::new(bytes))].into());
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };

@@ -42,7 +42,7 @@ fn payload(index: u32) -> SigningPayload {
 
 /// Asserts that `signers` can produce a valid signature.
 #[track_caller]
-fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
+fn assert_signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &[payload(3)]);
     let broadcasts = sign(shares, &session, honest).unwrap();
     combined(protocol, shares, &session, &broadcasts).unwrap();
@@ -128,7 +128,7 @@ fn a_proof_of_knowledge_binds_its_participant() {
 }
 
 #[test]
-fn a_wrong_share_of_a_new_key_names_its_sender() {
+fn an_invalid_dkg_share_identifies_its_sender() {
     for protocol in FROST {
         let ended = generate(protocol, 2, 3, |round, wire| {
             if round == 2 {
@@ -159,20 +159,20 @@ fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
         for (threshold, count) in SIZES {
             let before = successes(generate(protocol, threshold, count, honest));
             let last: Vec<u16> = (count - threshold + 1..=count).collect();
-            signs(protocol, &before, &last);
+            assert_signs(protocol, &before, &last);
             let after = changed(protocol, threshold, &before, &Change::refresh(1..=count));
             check_same_key(&before, &after);
-            signs(protocol, &after, &last);
+            assert_signs(protocol, &after, &last);
             // First replace the last participant with a new signer, then add one more participant.
             let replaced = Change::refresh(1..count).joining(count, threshold);
             let after = changed(protocol, threshold, &after, &replaced);
             check_same_key(&before, &after);
-            signs(protocol, &after, &last);
+            assert_signs(protocol, &after, &last);
             if count < 10 {
                 let added = Change::refresh(1..=count).joining(count + 1, threshold);
                 let after = changed(protocol, threshold, &after, &added);
                 check_same_key(&before, &after);
-                signs(protocol, &after, &(count - threshold + 2..=count + 1).collect::<Vec<_>>());
+                assert_signs(protocol, &after, &(count - threshold + 2..=count + 1).collect::<Vec<_>>());
             }
         }
     }
@@ -183,17 +183,17 @@ fn shares_can_change_repeatedly_with_gaps_in_the_numbers() {
     for protocol in FROST {
         let first = successes(generate(protocol, 2, 3, honest));
         let second = changed(protocol, 2, &first, &Change::refresh([1, 3]));
-        signs(protocol, &second, &[1, 3]);
+        assert_signs(protocol, &second, &[1, 3]);
         let third = changed(protocol, 2, &second, &Change::refresh([1, 3]).joining(2, 2));
-        signs(protocol, &third, &[2, 3]);
+        assert_signs(protocol, &third, &[2, 3]);
         let fourth = changed(protocol, 2, &third, &Change::refresh([2, 3]).joining(1, 2));
-        signs(protocol, &fourth, &[1, 2]);
+        assert_signs(protocol, &fourth, &[1, 2]);
         for older in [&first, &second, &third] {
             check_same_key(older, &fourth);
         }
         if protocol.protocol() == TAPROOT.protocol() {
             for older in [&first, &second, &third] {
-                cannot_sign(older, &fourth, &[1], &[3]);
+                assert_cannot_sign(older, &fourth, &[1], &[3]);
             }
         }
     }
@@ -211,25 +211,25 @@ fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
 /// Asserts that the `old` shares of participants `mixed`, together with the `new` shares of
 /// `fresh`, can neither reconstruct the private key nor sign with the library directly, bypassing
 /// our checks.
-fn cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
+fn assert_cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
     let of_old = mixed.iter().map(|participant| stolen(old, *participant));
     let of_new = fresh.iter().map(|participant| stolen(new, *participant));
     let packages: Vec<_> = of_old.chain(of_new).collect();
     let publics = [old, new].map(|shares| shares.values().next().unwrap());
-    assert_ne!(put_together(&packages), publics[0].public_key(), "{mixed:?} and {fresh:?}");
+    assert_ne!(reconstructed_public_key(&packages), publics[0].public_key(), "{mixed:?} and {fresh:?}");
     for public in publics {
-        assert!(!bare_library(&packages, &public.public_key_package()), "{mixed:?} and {fresh:?}");
+        assert!(!signs_with_bare_library(&packages, &public.public_key_package()), "{mixed:?} and {fresh:?}");
     }
 }
 
 /// Interpolates a private key from the shares and returns its public key.
-fn put_together(packages: &[KeyPackage]) -> Vec<u8> {
+fn reconstructed_public_key(packages: &[KeyPackage]) -> Vec<u8> {
     let key = frost::keys::reconstruct(packages).unwrap();
     frost::VerifyingKey::from(&key).serialize().unwrap()
 }
 
 /// Returns whether these shares produce a valid signature when the library is called directly.
-fn bare_library(packages: &[KeyPackage], public: &[u8]) -> bool {
+fn signs_with_bare_library(packages: &[KeyPackage], public: &[u8]) -> bool {
     let public = PublicKeyPackage::deserialize(public).unwrap();
     let mut nonces = BTreeMap::new();
     let mut commitments = BTreeMap::new();
@@ -256,21 +256,21 @@ fn an_old_share_is_useless_with_new_ones() {
         let after = changed(&TAPROOT, threshold, &before, &Change::refresh(1..count));
         check_same_key(&before, &after);
         let fresh: Vec<u16> = (1..threshold).collect();
-        cannot_sign(&before, &after, &[count], &fresh);
-        cannot_sign(&before, &after, &fresh, &[threshold]);
-        signs(&TAPROOT, &after, &(1..=threshold).collect::<Vec<_>>());
+        assert_cannot_sign(&before, &after, &[count], &fresh);
+        assert_cannot_sign(&before, &after, &fresh, &[threshold]);
+        assert_signs(&TAPROOT, &after, &(1..=threshold).collect::<Vec<_>>());
         let enough: Vec<_> =
             (1..=threshold).map(|participant| stolen(&after, participant)).collect();
-        assert_eq!(put_together(&enough), before[&1].public_key());
+        assert_eq!(reconstructed_public_key(&enough), before[&1].public_key());
         let public = after[&1].public_key_package();
-        assert!(bare_library(&enough, &public), "the attack must work with enough current shares");
+        assert!(signs_with_bare_library(&enough, &public), "the attack must work with enough current shares");
     }
 }
 
 /// Flips a bit in byte `at` (clamped to the last byte) of `sender`'s message in `round`, and
 /// returns the participants that get blamed. `to` is the private message's receiver, or `None` for
 /// the broadcast.
-fn named(plan: &Change, round: usize, sender: u16, to: Option<u16>, at: usize) -> BTreeSet<u16> {
+fn blamed_after_flip(plan: &Change, round: usize, sender: u16, to: Option<u16>, at: usize) -> BTreeSet<u16> {
     let before = successes(generate(&TAPROOT, 2, 3, honest));
     let flip = |bytes: &mut Vec<u8>| {
         let at = at.min(bytes.len() - 1);
@@ -296,22 +296,22 @@ fn culprits<T>(ended: &Results<T>, sender: u16) -> BTreeSet<u16> {
 /// In a repair, each helper splits its contribution into *deltas* for the helpers, and sends the
 /// sum of those it receives, its *sigma*, to the joining participant.
 #[test]
-fn a_cheating_participant_of_a_change_is_named() {
+fn a_cheater_in_a_reshare_is_identified() {
     let joins = Change::refresh([1, 2]).joining(3, 2);
     // A refresh share, and the sigma for the joining participant (the last byte of a helper's
     // message).
-    assert_eq!(named(&joins, 2, 2, Some(1), usize::MAX), [2].into());
-    assert_eq!(named(&joins, 2, 1, Some(3), usize::MAX), [1].into());
-    assert_eq!(named(&joins, 2, 1, Some(3), 30), [1].into());
+    assert_eq!(blamed_after_flip(&joins, 2, 2, Some(1), usize::MAX), [2].into());
+    assert_eq!(blamed_after_flip(&joins, 2, 1, Some(3), usize::MAX), [1].into());
+    assert_eq!(blamed_after_flip(&joins, 2, 1, Some(3), 30), [1].into());
     // A delta, and its commitment.
-    assert_eq!(named(&joins, 1, 2, Some(1), usize::MAX), [2].into());
-    assert_eq!(named(&joins, 1, 2, None, usize::MAX), [2].into());
+    assert_eq!(blamed_after_flip(&joins, 1, 2, Some(1), usize::MAX), [2].into());
+    assert_eq!(blamed_after_flip(&joins, 1, 2, None, usize::MAX), [2].into());
     // A refresh polynomial's commitment.
     let refresh = Change::refresh(1..=3);
     for at in [0, 6, 30, usize::MAX] {
-        let culprits = named(&refresh, 1, 3, None, at);
+        let culprits = blamed_after_flip(&refresh, 1, 3, None, at);
         assert!(culprits.is_subset(&[3].into()), "{culprits:?}");
     }
-    assert_eq!(named(&refresh, 1, 3, None, 3), [3].into());
-    assert_eq!(named(&refresh, 2, 3, Some(2), usize::MAX), [3].into());
+    assert_eq!(blamed_after_flip(&refresh, 1, 3, None, 3), [3].into());
+    assert_eq!(blamed_after_flip(&refresh, 2, 3, Some(2), usize::MAX), [3].into());
 }

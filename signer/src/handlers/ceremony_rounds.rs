@@ -107,12 +107,12 @@ impl Ceremonies {
     /// Returns the state of a ceremony, creating it (and evicting another) if necessary.
     fn get(&mut self, work: SessionPurpose) -> Arc<Mutex<RunningCeremony>> {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
-            let min_needed = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
+            let evicted = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
                 // A locked ceremony is in use.
                 let is_over = ceremony.try_lock().is_ok_and(|ceremony| ceremony.is_over());
                 (!is_over, *begun)
             });
-            if let Some(work) = min_needed.map(|(work, _)| *work) {
+            if let Some(work) = evicted.map(|(work, _)| *work) {
                 self.running.remove(&work);
             }
         }

@@ -209,7 +209,7 @@ impl Signer {
     /// Failures are reported in the response.
     pub fn respond(&self, body: &[u8]) -> Vec<u8> {
         let response = match serde_json::from_slice::<SignerRequest>(body) {
-            Ok(request) => self.carry_out(request),
+            Ok(request) => self.handle_request(request),
             Err(error) => {
                 // The error quotes the untrusted request, so escape and truncate it.
                 let excerpt: String =
@@ -222,7 +222,7 @@ impl Signer {
     }
 
     /// Dispatches a request to its handler, and logs and converts any error.
-    pub(crate) fn carry_out(&self, request: SignerRequest) -> SignerResponse {
+    pub(crate) fn handle_request(&self, request: SignerRequest) -> SignerResponse {
         let result = match request {
             SignerRequest::Status => Ok(self.status(self.report())),
             SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),

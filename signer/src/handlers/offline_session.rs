@@ -116,7 +116,7 @@ impl Signer {
         let mut responses = Vec::new();
         while let Some(request) = requests.pop_front() {
             let response =
-                self.carry_out_with_custodians(&request, &attendees.custodians, screen)?;
+                self.handle_with_custodians(&request, &attendees.custodians, screen)?;
             let Some(response) = response else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
                 (&request, &response)
@@ -208,19 +208,19 @@ impl Signer {
     /// Returns whether the journal covers everything that this signer may have signed since
     /// `since`. An air-gapped signer that was restored from its mnemonic or a stale disk lacks some
     /// offline sessions.
-    pub(super) fn remembers(&self, state: &State, since: Option<Timestamp>) -> bool {
+    pub(super) fn has_history_since(&self, state: &State, since: Option<Timestamp>) -> bool {
         let last = state.signers.get(&self.id).and_then(|signer| signer.offline_session.as_ref());
         last.is_none_or(|offline_session| {
             self.signing_history.has_offline_session(&offline_session.signature)
         }) && self
             .signing_history
-            .knows_since()
+            .complete_since()
             .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
     /// Handles one request, prompting the custodians first if it is a payment. Returns `None` if
     /// the request is deferred to a later session.
-    fn carry_out_with_custodians(
+    fn handle_with_custodians(
         &self,
         request: &SignerRequest,
         custodians: &BTreeSet<UserId>,
@@ -233,8 +233,8 @@ impl Signer {
                 Decision::Leave => return Ok(None),
             }
         }
-        let response = self.carry_out(request.clone());
-        screen.say(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
+        let response = self.handle_request(request.clone());
+        screen.print_line(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
         // Omit transient failures, so that the request can be retried right away, for example once
         // the HSM is connected.
         Ok(Some(response)
@@ -254,18 +254,18 @@ impl Signer {
         let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
         let Some(attempts) = attempts else { return Ok(Decision::Leave) };
         let (description, confirmation) = describe_payment(state, attempts);
-        screen.say(&format!("\n{description}"))?;
+        screen.print_line(&format!("\n{description}"))?;
         let refusal = match self.check_attempt(&follower, transfer, attempt) {
-            Ok(_) => refuse_approvers(state, attempts, custodians),
+            Ok(_) => refuse_if_custodian_approved(state, attempts, custodians),
             Err(SignerRequestError::Refused(refusal)) => Some(refusal),
             Err(error) => return Err(error.into()),
         };
         if let Some(refusal) = refusal {
-            screen.say(&format!("NOT SIGNED: {refusal}"))?;
+            screen.print_line(&format!("NOT SIGNED: {refusal}"))?;
             return Ok(Decision::Respond(refusal));
         }
         loop {
-            let response = screen.ask(&format!(
+            let response = screen.prompt(&format!(
                 "Type `{confirmation}` to sign, `no` and a reason to refuse, or only Enter to \
                  leave it for another offline session:"
             ))?;
@@ -277,7 +277,7 @@ impl Signer {
                     let refusal = Refusal::new(ErrorCode::CustodianRefused, reason);
                     return Ok(Decision::Respond(refusal));
                 }
-                _ => screen.say("This is none of the three. Nothing was signed.")?,
+                _ => screen.print_line("This is none of the three. Nothing was signed.")?,
             }
         }
     }
@@ -372,7 +372,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
 }
 
 /// Enforces separation of duties: returns a refusal if any of the custodians approved the payment.
-fn refuse_approvers(
+fn refuse_if_custodian_approved(
     state: &State,
     attempts: &Attempts,
     custodians: &BTreeSet<UserId>,

@@ -54,7 +54,7 @@ impl Signer {
     }
 
     fn destroy_share(&self, key: KeyId, epoch: u32) {
-        self.sessions().forget_share(key, epoch);
+        self.sessions().evict_share(key, epoch);
         match destroy(&self.share_name(key, epoch).path(&self.directory)) {
             Ok(false) => {}
             Ok(true) => tracing::info!(%key, epoch, "destroyed an old share"),

@@ -48,7 +48,7 @@ impl Signer {
 
     /// Converts a failure to load a share, with a specific message if the file holds only a
     /// restored scalar.
-    pub(super) fn explain_unopened(
+    pub(super) fn share_load_error(
         &self,
         name: ShareName,
         error: ShareError,

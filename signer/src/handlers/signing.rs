@@ -146,7 +146,7 @@ impl Signer {
         let Some(request) = logged.request() else {
             return Ok(logged.not_now()?);
         };
-        if !self.remembers(state, request.approved_at) {
+        if !self.has_history_since(state, request.approved_at) {
             let reason = "this signer's journal is incomplete for the time since the transfer was \
             approved, so a signature may exist";
             return refuse(ErrorCode::SignerAttemptConflict, reason);

@@ -60,11 +60,11 @@ struct TargetSessions {
     /// The IDs of the sessions that have begun, oldest first.
     begun: VecDeque<Bytes>,
     /// The latest session, while it waits for its next round.
-    waiting: Option<Waiting>,
+    waiting: Option<PendingSession>,
 }
 
 /// A session between two rounds.
-struct Waiting {
+struct PendingSession {
     session: Bytes,
     work: SessionPurpose,
     /// The last round in which this signer sent messages.
@@ -86,7 +86,7 @@ impl Sessions {
     }
 
     /// Evicts a cached share whose file is being destroyed.
-    pub(super) fn forget_share(&mut self, key: KeyId, epoch: u32) {
+    pub(super) fn evict_share(&mut self, key: KeyId, epoch: u32) {
         self.shares
             .retain(|opened_key, (opened_epoch, _)| (*opened_key, *opened_epoch) != (key, epoch));
     }
@@ -96,7 +96,7 @@ impl Sessions {
     }
 
     /// Registers a new session, superseding any earlier one of the same target.
-    fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), SignerRequestError> {
+    fn begin(&mut self, target: Target, waiting: PendingSession) -> Result<(), SignerRequestError> {
         // Checked again, because two requests for the same session may run concurrently.
         if self.has_begun(target, &waiting.session) {
             return refuse(ErrorCode::SignerProtocol, "this session has already begun");
@@ -111,7 +111,7 @@ impl Sessions {
     }
 
     /// Removes and returns the session that awaits `round`, so that its nonces can't be used twice.
-    fn take(&mut self, work: SessionPurpose, session: &Bytes, round: u16) -> Option<Waiting> {
+    fn take(&mut self, work: SessionPurpose, session: &Bytes, round: u16) -> Option<PendingSession> {
         self.by_target.get_mut(&target(work))?.waiting.take_if(|waiting| {
             waiting.session == *session
                 && waiting.work == work
@@ -120,7 +120,7 @@ impl Sessions {
     }
 
     /// Stores a session for its next round, unless a newer one has superseded it.
-    fn put_back(&mut self, waiting: Waiting) {
+    fn put_back(&mut self, waiting: PendingSession) {
         let sessions = self.by_target.entry(target(waiting.work)).or_default();
         if sessions.begun.back() == Some(&waiting.session) {
             sessions.waiting = Some(waiting);
@@ -235,7 +235,7 @@ impl Signer {
         &self,
         work: SessionPurpose,
         messages: RoundMessages<'_>,
-    ) -> Result<Waiting, SignerRequestError> {
+    ) -> Result<PendingSession, SignerRequestError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
             None => {
@@ -276,7 +276,7 @@ impl Signer {
         let (round, output) = started.map_err(|error| session_error(&error, &context, false))?;
         let private_messages = self.encrypt_messages(&context, 1, &output.private_messages)?;
         let session = session.clone();
-        let waiting = Waiting { session, work, sent: 1, checked, active, signers, round };
+        let waiting = PendingSession { session, work, sent: 1, checked, active, signers, round };
         self.sessions().begin(target(work), waiting)?;
         Ok(SignerResponse::Stepped { message: Bytes(output.broadcast), private_messages })
     }
@@ -293,7 +293,7 @@ impl Signer {
     /// its partial signatures.
     fn continue_session(
         &self,
-        waiting: Waiting,
+        waiting: PendingSession,
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
         let key = waiting.active.plan.key;
@@ -314,7 +314,7 @@ impl Signer {
                 return Err(error);
             }
         };
-        let Waiting { session, work, checked, active, signers, round: current, .. } = waiting;
+        let PendingSession { session, work, checked, active, signers, round: current, .. } = waiting;
         let context = context(work, &session, &active);
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         // This consumes the nonces, so an error ends the session.
@@ -331,7 +331,7 @@ impl Signer {
                 let private_messages =
                     self.encrypt_messages(&context, messages.round, &private_messages)?;
                 let sent = messages.round;
-                let next = Waiting { session, work, sent, checked, active, signers, round: next };
+                let next = PendingSession { session, work, sent, checked, active, signers, round: next };
                 self.sessions().put_back(next);
                 Ok(SignerResponse::Stepped { message: Bytes(broadcast), private_messages })
             }
@@ -358,7 +358,7 @@ impl Signer {
     /// Collects and decrypts the messages that the session's current round expects.
     fn session_messages(
         &self,
-        waiting: &Waiting,
+        waiting: &PendingSession,
         messages: RoundMessages<'_>,
     ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), SignerRequestError> {
         let context = context(waiting.work, &waiting.session, &waiting.active);
@@ -402,7 +402,7 @@ impl Signer {
         let name = self.share_name(key, epoch);
         let share = name
             .load(&self.sealer, &self.directory, active.plan.protocol)
-            .map_err(|error| self.explain_unopened(name, error))?;
+            .map_err(|error| self.share_load_error(name, error))?;
         if share.public_key_package() != active.public_package.as_slice()
             || active.index_of(self.id) != Some(share.participant())
         {

@@ -41,7 +41,7 @@ impl Signer {
         let previous = last_cosigned.as_ref().filter(|cosigned| cosigned.origin == origin);
         let previous =
             previous.map(|cosigned| TreeHead { size: cosigned.size, root: cosigned.root });
-        let log = governance.log_verifier().map_err(unusable)?;
+        let log = governance.log_verifier().map_err(invalid_governance_key)?;
         let accepted = match accept(previous, &log, &request) {
             Ok(accepted) => accepted,
             Err(WitnessRefusal::Conflict { size }) => {
@@ -57,7 +57,7 @@ impl Signer {
         let name = governance.witness_name(self.id);
         drop(follower);
         let key =
-            self.identity.witness(KeyName::new(&name).map_err(unusable)?).map_err(unusable)?;
+            self.identity.witness(KeyName::new(&name).map_err(invalid_governance_key)?).map_err(invalid_governance_key)?;
         let TreeHead { size, root } = accepted.head();
         let cosigned = CosignedTree { origin, size, root };
         self.signing_history.cosign(&mut last_cosigned, cosigned, head)?;
@@ -75,7 +75,7 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
-        let policy = current_governance(&follower)?.majority_policy().map_err(unusable)?;
+        let policy = current_governance(&follower)?.majority_policy().map_err(invalid_governance_key)?;
         let witnessed = policy
             .witnessed_checkpoint(&note)
             .map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?;
@@ -100,10 +100,10 @@ impl Signer {
         // The entries existed by `cosigned_at`, even if this signer received them later, so their
         // waiting periods may have begun earlier than it assumed.
         let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
-        let is_news = follower.prove(mark);
+        let is_earlier = follower.prove(mark);
         self.destroy_old_shares(&follower);
         drop(follower);
-        if is_news {
+        if is_earlier {
             self.signing_history.record_mark(mark)?;
         }
         Ok(SignerResponse::Witnessed { size })
@@ -180,6 +180,6 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
 
 /// Converts an invalid-key error, which shouldn't occur because governance rules reject invalid
 /// keys.
-fn unusable(error: impl std::fmt::Display) -> SignerRequestError {
+fn invalid_governance_key(error: impl std::fmt::Display) -> SignerRequestError {
     corrupt(format!("a key of the governance configuration is invalid: {error}"))
 }

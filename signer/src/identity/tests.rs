@@ -37,7 +37,7 @@ fn an_identity_opens_with_its_enrolled_keys() {
 /// The whole identity of an air-gapped signer derives from its mnemonic, so a lost host can be
 /// rebuilt. It has neither a TLS configuration nor a witness key.
 #[test]
-fn an_offline_signer_is_its_mnemonic() {
+fn an_offline_identity_is_derived_from_its_mnemonic() {
     let mnemonic = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     let [home, elsewhere] = [tempdir().unwrap(), tempdir().unwrap()];
     let [enrollment, again] = [&home, &elsewhere].map(|directory| {
@@ -98,13 +98,13 @@ fn a_truncated_identity_is_malformed() {
     let (identity, sealer) = Identity::open(home.path(), &passphrase()).unwrap();
     let file = home.path().join("identity.sealed");
     let whole = identity.to_secret();
-    let put = |bytes: &[u8]| {
+    let reopen_with = |bytes: &[u8]| {
         sealer.seal_file(&file, super::CONTEXT, bytes, IfExists::Replace).unwrap();
         Identity::open(home.path(), &passphrase()).err()
     };
     // Correctly encrypted, so it is the parser that has to reject the short plaintext.
-    assert!(matches!(put(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));
-    assert!(put(whole.expose()).is_none());
+    assert!(matches!(reopen_with(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));
+    assert!(reopen_with(whole.expose()).is_none());
 }
 
 /// Covers empty and overlong names, a line break, a bidirectional override, a terminal escape

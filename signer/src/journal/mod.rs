@@ -218,12 +218,12 @@ impl Journal {
     pub fn append_durable<R: Serialize>(&self, records: &[R]) -> Result<(), JournalError> {
         let lines = encode(records)?;
         let mut state = self.lock();
-        state.running()?;
+        state.check_writable()?;
         state.accepted = state.accepted.saturating_add(count(lines.len()));
         let last_record = state.accepted;
         state.queued.extend(lines);
         while state.durable < last_record {
-            state.running()?;
+            state.check_writable()?;
             state = match state.file.take() {
                 Some(file) => self.write_queued(state, file),
                 None => self.written.wait(state).unwrap_or_else(PoisonError::into_inner),
@@ -233,8 +233,8 @@ impl Journal {
     }
 
     /// Fails if any write has failed, because the state on disk is then unknown.
-    pub fn running(&self) -> Result<(), JournalError> {
-        self.lock().running()
+    pub fn check_writable(&self) -> Result<(), JournalError> {
+        self.lock().check_writable()
     }
 
     /// Returns the number of records on disk.
@@ -285,7 +285,7 @@ fn count(records: usize) -> u64 {
 }
 
 impl State {
-    fn running(&self) -> Result<(), JournalError> {
+    fn check_writable(&self) -> Result<(), JournalError> {
         self.stopped.clone().map_or(Ok(()), |reason| Err(JournalError::Stopped(reason)))
     }
 }

@@ -15,7 +15,7 @@ fn open(path: &Path) -> Result<OpenedJournal<String>, JournalError> {
     Journal::open(path)
 }
 
-fn text(records: &[&str]) -> Vec<String> {
+fn strings(records: &[&str]) -> Vec<String> {
     records.iter().map(|record| (*record).to_owned()).collect()
 }
 
@@ -26,15 +26,15 @@ fn appended_records_are_read_back() {
     Journal::create(&path).unwrap();
     let opened = open(&path).unwrap();
     assert!(opened.records.is_empty());
-    opened.journal.append_durable(&text(&["one"])).unwrap();
-    opened.journal.append_durable(&text(&["two\nlines", "ü ž"])).unwrap();
+    opened.journal.append_durable(&strings(&["one"])).unwrap();
+    opened.journal.append_durable(&strings(&["two\nlines", "ü ž"])).unwrap();
     opened.journal.append_durable::<String>(&[]).unwrap();
     assert_eq!(opened.journal.durable(), 3);
     drop(opened);
     let again = open(&path).unwrap();
     assert_eq!(again.records, ["one", "two\nlines", "ü ž"]);
     assert_eq!(again.cut, None);
-    again.journal.append_durable(&text(&["four"])).unwrap();
+    again.journal.append_durable(&strings(&["four"])).unwrap();
     drop(again);
     assert_eq!(open(&path).unwrap().records.len(), 4);
 }
@@ -68,12 +68,12 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     let path = home.path().join("journal");
     Journal::create(&path).unwrap();
     let OpenedJournal { mut journal, .. } = open(&path).unwrap();
-    journal.append_durable(&text(&["one", "two", "three", "four"])).unwrap();
+    journal.append_durable(&strings(&["one", "two", "three", "four"])).unwrap();
     let old = fs::read(&path).unwrap();
-    journal.replace(&text(&["two", "four"])).unwrap();
+    journal.replace(&strings(&["two", "four"])).unwrap();
     let new = fs::read(&path).unwrap();
     assert!(matches!(open(&path), Err(JournalError::InUse { .. })), "the new file is locked too");
-    journal.append_durable(&text(&["five"])).unwrap();
+    journal.append_durable(&strings(&["five"])).unwrap();
     drop(journal);
     assert_eq!(open(&path).unwrap().records, ["two", "four", "four", "five"]);
     // A crash before the rename leaves the old journal next to a partial draft of the new one.
@@ -82,7 +82,7 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
         fs::write(home.path().join(DRAFT), &new[..written]).unwrap();
         let OpenedJournal { mut journal, records, .. } = open(&path).unwrap();
         assert_eq!(records, ["one", "two", "three", "four"], "after {written} bytes");
-        journal.replace(&text(&["two", "four"])).unwrap();
+        journal.replace(&strings(&["two", "four"])).unwrap();
         assert_eq!(fs::read(&path).unwrap(), new);
     }
 }
@@ -94,7 +94,7 @@ fn corruption_in_a_compacted_journal_loses_no_record() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     Journal::create(&path).unwrap();
-    open(&path).unwrap().journal.replace(&text(&["one", "two"])).unwrap();
+    open(&path).unwrap().journal.replace(&strings(&["one", "two"])).unwrap();
     let bytes = fs::read(&path).unwrap();
     let repeated = bytes.split_inclusive(|byte| *byte == b'\n').next_back().unwrap().len();
     for place in 0..bytes.len() {
@@ -116,9 +116,9 @@ fn an_incomplete_write_is_removed_entirely() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     let before =
-        [line::write(&text(&["\"a\"", "\"b\""]), 1, 1), line::write(&text(&["\"c\""]), 3, 2)]
+        [line::write(&strings(&["\"a\"", "\"b\""]), 1, 1), line::write(&strings(&["\"c\""]), 3, 2)]
             .concat();
-    let last = line::write(&text(&["\"d\"", "\"e\""]), 4, 3);
+    let last = line::write(&strings(&["\"d\"", "\"e\""]), 4, 3);
     for length in 0..last.len() {
         fs::write(&path, [before.as_slice(), &last[..length]].concat()).unwrap();
         let opened = open(&path).unwrap();
@@ -127,7 +127,7 @@ fn an_incomplete_write_is_removed_entirely() {
         // must be discarded as a whole.
         let cut = TornWrite { offset: before.len(), bytes: length };
         assert_eq!(opened.cut, (length > 0).then_some(cut));
-        opened.journal.append_durable(&text(&["d2"])).unwrap();
+        opened.journal.append_durable(&strings(&["d2"])).unwrap();
         drop(opened);
         assert_eq!(open(&path).unwrap().records, ["a", "b", "c", "d2"]);
     }
@@ -138,8 +138,8 @@ fn an_incomplete_write_is_removed_entirely() {
 fn a_last_write_with_a_missing_page_is_removed() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
-    let before = line::write(&text(&["\"a\""]), 1, 1);
-    let mut last = line::write(&text(&["\"b\"", "\"c\"", "\"d\""]), 2, 2);
+    let before = line::write(&strings(&["\"a\""]), 1, 1);
+    let mut last = line::write(&strings(&["\"b\"", "\"c\"", "\"d\""]), 2, 2);
     last[10..40].fill(0);
     fs::write(&path, [before.as_slice(), &last].concat()).unwrap();
     assert_eq!(open(&path).unwrap().records, ["a"]);
@@ -150,9 +150,9 @@ fn a_changed_byte_before_the_last_write_is_corrupt() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     let before =
-        [line::write(&text(&["\"a\"", "\"b\""]), 1, 1), line::write(&text(&["\"c\""]), 3, 2)]
+        [line::write(&strings(&["\"a\"", "\"b\""]), 1, 1), line::write(&strings(&["\"c\""]), 3, 2)]
             .concat();
-    let bytes = [before.clone(), line::write(&text(&["\"d\""]), 4, 3)].concat();
+    let bytes = [before.clone(), line::write(&strings(&["\"d\""]), 4, 3)].concat();
     for place in 0..before.len() {
         let mut changed = bytes.clone();
         changed[place] ^= 1;
@@ -166,9 +166,9 @@ fn missing_doubled_and_swapped_records_are_corrupt() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     let lines = [
-        line::write(&text(&["\"a\""]), 1, 1),
-        line::write(&text(&["\"b\""]), 2, 2),
-        line::write(&text(&["\"c\""]), 3, 3),
+        line::write(&strings(&["\"a\""]), 1, 1),
+        line::write(&strings(&["\"b\""]), 2, 2),
+        line::write(&strings(&["\"c\""]), 3, 3),
     ];
     for order in
         [vec![0, 2], vec![1, 2], vec![0, 0, 1, 2], vec![1, 0, 2], vec![0, 1, 2, 2], vec![2]]
@@ -183,7 +183,7 @@ fn missing_doubled_and_swapped_records_are_corrupt() {
 fn a_record_of_an_unknown_kind_is_corrupt_and_not_skipped() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
-    fs::write(&path, line::write(&text(&["{\"new\":1}"]), 1, 1)).unwrap();
+    fs::write(&path, line::write(&strings(&["{\"new\":1}"]), 1, 1)).unwrap();
     assert!(matches!(open(&path), Err(JournalError::Corrupt { .. })));
 }
 

@@ -189,7 +189,7 @@ impl LogCopy {
     }
 
     /// Fails if any write has failed, because the state on disk is then unknown.
-    pub const fn running(&self) -> Result<(), LogCopyError> {
+    pub const fn check_writable(&self) -> Result<(), LogCopyError> {
         if self.stopped { Err(LogCopyError::Stopped) } else { Ok(()) }
     }
 
@@ -207,7 +207,7 @@ impl LogCopy {
         entry: &'a [u8],
         payload: &[u8],
     ) -> Result<EntryRef<'a>, LogCopyError> {
-        self.running()?;
+        self.check_writable()?;
         // The file is line-based. A verified entry contains no newline, but a payload could.
         if payload.contains(&b'\n') {
             return Err(ExportError::Newline { line: 0 }.into());
@@ -249,7 +249,7 @@ impl LogCopy {
     /// Writes and syncs all staged entries, and returns the head that the journal may acknowledge.
     /// If a crash interrupts this, [`Self::open`] keeps the complete entries.
     pub fn commit(&mut self) -> Result<Head, LogCopyError> {
-        self.running()?;
+        self.check_writable()?;
         let staged = std::mem::replace(&mut self.staged, ExportWriter::new(Vec::new())).finish()?;
         if staged.is_empty() {
             return Ok(self.head());

@@ -149,7 +149,7 @@ fn a_copy_without_the_acknowledged_entries_does_not_open() {
 
 /// The callback stands in for the signer's validation of each replayed entry.
 #[test]
-fn a_copy_whose_entries_break_the_rules_does_not_open() {
+fn a_copy_with_an_invalid_entry_does_not_open() {
     let home = tempdir().unwrap();
     let path = home.path().join("log");
     let (log, _) = commit_three(&path);
@@ -158,7 +158,7 @@ fn a_copy_whose_entries_break_the_rules_does_not_open() {
 }
 
 #[test]
-fn pages_have_every_entry_once() {
+fn pagination_returns_every_entry_once() {
     let directory = tempdir().unwrap();
     let path = directory.path().join("log.jsonl");
     let log = log(1100, "pages");

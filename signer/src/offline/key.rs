@@ -29,16 +29,16 @@ pub fn store_key(
         mnemonic.entropy().expose(),
         IfExists::Keep,
     )?;
-    Ok(key_of(mnemonic))
+    Ok(derive_key(mnemonic))
 }
 
 /// Decrypts the key that [`store_key`] wrote to `directory`.
 pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
     let sealer = Sealer::open(directory, passphrase)?;
-    Ok(key_of(&SeedPhrase::from_entropy(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
+    Ok(derive_key(&SeedPhrase::from_entropy(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
 }
 
 /// Derives the key with an empty BIP 39 passphrase, so that the mnemonic alone restores it.
-fn key_of(mnemonic: &SeedPhrase) -> Cosigner {
+fn derive_key(mnemonic: &SeedPhrase) -> Cosigner {
     Cosigner::from_seed(mnemonic.seed(&SecretText::new(String::new())))
 }

@@ -125,7 +125,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
 /// Signing is deterministic, so users can re-sign on a second host to check that the first one
 /// leaked nothing through its signatures.
 #[test]
-fn the_same_mnemonic_signs_the_same_file_again() {
+fn signing_a_psbt_again_gives_identical_bytes() {
     let keys = cosigners();
     let descriptor = wallet(ScriptType::P2wsh, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
@@ -144,8 +144,8 @@ fn a_key_of_another_wallet_signs_nothing() {
     let keys = cosigners();
     let descriptor = wallet(ScriptType::P2wsh, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
-    let strangers = cosigners();
-    let refused = strangers[0].1.sign(&unsigned);
+    let unrelated_keys = cosigners();
+    let refused = unrelated_keys[0].1.sign(&unsigned);
     assert!(matches!(refused, Err(CosignerError::NotCosigner { .. })));
 }
 

@@ -78,27 +78,27 @@ fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
 }
 
 /// Queries a signer that holds [`KEY`], regardless of the key that the log records (`logged`).
-fn ask(
+fn verify_address(
     active_wallet: &ActiveWallet,
     logged: &ActiveKey,
-    which: &AddressQuery,
+    query: &AddressQuery,
 ) -> Result<OwnAddress, OwnAddressError> {
     let wallet_key = WalletKey { active_wallet, key: logged.plan.key, active: logged };
-    wallet_key.derive(&hex::decode(KEY).unwrap(), which)
+    wallet_key.derive(&hex::decode(KEY).unwrap(), query)
 }
 
 #[test]
 fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
     let active_wallet = active_wallet(&[(0, address(KEY, 0)), (7, address(KEY, 7))]);
     let key = active(KEY);
-    let by_place = ask(&active_wallet, &key, &AddressQuery::At(path(7))).unwrap();
-    assert_eq!(by_place.address, address(KEY, 7));
-    assert_eq!(by_place.path, format!("m/0/7 of key {}", key.plan.key));
-    let by_text = ask(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
-    assert_eq!(by_place, by_text);
+    let by_path = verify_address(&active_wallet, &key, &AddressQuery::At(path(7))).unwrap();
+    assert_eq!(by_path.address, address(KEY, 7));
+    assert_eq!(by_path.path, format!("m/0/7 of key {}", key.plan.key));
+    let by_text = verify_address(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
+    assert_eq!(by_path, by_text);
     // QR codes carry bech32 addresses in uppercase.
     let scanned = address(KEY, 7).as_str().to_uppercase().parse().unwrap();
-    assert_eq!(ask(&active_wallet, &key, &AddressQuery::Text(scanned)), Ok(by_text));
+    assert_eq!(verify_address(&active_wallet, &key, &AddressQuery::Text(scanned)), Ok(by_text));
     // Sanity check: different paths give different addresses.
     let addresses: BTreeSet<_> = (0..7).map(|index| address(KEY, index)).collect();
     assert_eq!(addresses.len(), 7);
@@ -108,8 +108,8 @@ fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
 fn a_forged_address_in_the_log_is_refused_with_a_warning() {
     let forged = address(OTHER, 7);
     let active_wallet = active_wallet(&[(0, address(KEY, 0)), (7, forged.clone())]);
-    for which in [AddressQuery::At(path(7)), AddressQuery::Text(forged.clone())] {
-        let refusal = ask(&active_wallet, &active(KEY), &which).unwrap_err();
+    for query in [AddressQuery::At(path(7)), AddressQuery::Text(forged.clone())] {
+        let refusal = verify_address(&active_wallet, &active(KEY), &query).unwrap_err();
         let OwnAddressError::Forged { logged, derived, .. } = &refusal else {
             panic!("{refusal}");
         };
@@ -118,22 +118,22 @@ fn a_forged_address_in_the_log_is_refused_with_a_warning() {
     }
     // Swap two addresses. Both belong to the key, but neither is at the path that the log claims.
     let swapped = self::active_wallet(&[(0, address(KEY, 7)), (7, address(KEY, 0))]);
-    let refusal = ask(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
+    let refusal = verify_address(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::Forged { .. }));
 }
 
 #[test]
 fn a_log_with_another_key_is_refused() {
     let active_wallet = active_wallet(&[(0, address(OTHER, 0))]);
-    let refusal = ask(&active_wallet, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
+    let refusal = verify_address(&active_wallet, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::OtherKey { .. }));
 }
 
 #[test]
 fn an_address_outside_the_log_is_not_shown() {
     let active_wallet = active_wallet(&[(0, address(KEY, 0))]);
-    for which in [AddressQuery::At(path(1)), AddressQuery::Text(address(KEY, 1))] {
-        let refusal = ask(&active_wallet, &active(KEY), &which).unwrap_err();
+    for query in [AddressQuery::At(path(1)), AddressQuery::Text(address(KEY, 1))] {
+        let refusal = verify_address(&active_wallet, &active(KEY), &query).unwrap_err();
         assert!(matches!(refusal, OwnAddressError::NotInLog(_)));
     }
 }

@@ -62,7 +62,7 @@ fn a_message_with_another_context_is_refused() {
 }
 
 #[test]
-fn nobody_but_the_receiver_opens_a_message() {
+fn a_message_is_bound_to_its_sender_and_receiver() {
     let alice = SealingKey::generate();
     let bob = SealingKey::generate();
     let eve = SealingKey::generate();

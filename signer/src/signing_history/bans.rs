@@ -37,9 +37,9 @@ impl SigningHistory {
         epoch: u32,
         participants: impl IntoIterator<Item = &'a SignerId>,
     ) -> Result<(), Refusal> {
-        let remembered = self.lock();
+        let index = self.lock();
         let is_banned = |participant: &&SignerId| {
-            remembered.banned.contains(&BannedParticipant {
+            index.banned.contains(&BannedParticipant {
                 key,
                 epoch,
                 participant: **participant,

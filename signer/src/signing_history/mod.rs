@@ -110,11 +110,11 @@ impl MaybeSigned {
 /// The journal, with an in-memory index of the records that requests are checked against.
 pub struct SigningHistory {
     journal: Journal,
-    remembered: Mutex<Remembered>,
+    index: Mutex<HistoryIndex>,
     cosigned: Mutex<Option<CosignedTree>>,
     rolled_back: Option<LogRolledBack>,
     known_arrivals: KnownArrivals,
-    reading: Mutex<Reading>,
+    reading: Mutex<HeadMetadata>,
 }
 
 /// The minimum interval between marks, in seconds.
@@ -129,7 +129,7 @@ const QUIET_MARK_INTERVAL_S: u64 = 3_600;
 
 /// The state that decides which mark and server signature are journaled with the next head.
 #[derive(Default)]
-struct Reading {
+struct HeadMetadata {
     /// When entries were last received.
     at: Option<Timestamp>,
     /// The position of the last entry whose arrival time matters.
@@ -144,9 +144,9 @@ struct Reading {
 
 /// The in-memory index of the journal. Changes can be visible here before they are durable.
 #[derive(Default)]
-struct Remembered {
+struct HistoryIndex {
     /// The attempts that may have been signed, under their transfer and each batch member.
-    by_transfer: BTreeMap<TransferId, Vec<Kept>>,
+    by_transfer: BTreeMap<TransferId, Vec<RecordedAttempt>>,
     /// Transfers for which only a cancellation may be signed.
     abstained: BTreeSet<TransferId>,
     banned: BTreeSet<BannedParticipant>,
@@ -157,7 +157,7 @@ struct Remembered {
 }
 
 /// An attempt in the in-memory index.
-struct Kept {
+struct RecordedAttempt {
     /// Shared between a batch and its members.
     maybe_signed: Arc<MaybeSigned>,
     /// Whether the attempt is on disk. Only kept up to date under [`MaybeSigned::transfer`], not
@@ -185,8 +185,8 @@ pub enum AbstainError {
     Journal(#[from] JournalError),
 }
 
-impl Remembered {
-    fn find(&self, maybe_signed: &MaybeSigned) -> Option<&Kept> {
+impl HistoryIndex {
+    fn find(&self, maybe_signed: &MaybeSigned) -> Option<&RecordedAttempt> {
         self.by_transfer
             .get(&maybe_signed.transfer)?
             .iter()
@@ -200,7 +200,7 @@ impl Remembered {
         }
         let maybe_signed = Arc::new(maybe_signed);
         for transfer in maybe_signed.transfers() {
-            let kept = Kept { maybe_signed: Arc::clone(&maybe_signed), durable };
+            let kept = RecordedAttempt { maybe_signed: Arc::clone(&maybe_signed), durable };
             self.by_transfer.entry(transfer).or_default().push(kept);
         }
     }
@@ -224,7 +224,7 @@ impl SigningHistory {
                 "removed an incomplete write at the end of the journal"
             );
         }
-        let mut remembered = Remembered::default();
+        let mut index = HistoryIndex::default();
         let mut cosigned = None;
         let mut rolled_back = None;
         let mut signed_head = None;
@@ -232,7 +232,7 @@ impl SigningHistory {
         for record in opened.records {
             known_arrivals.latest = known_arrivals.latest.max(time_of(&record));
             match record {
-                JournalRecord::Verified(head) => remembered.acknowledge(head),
+                JournalRecord::Verified(head) => index.acknowledge(head),
                 JournalRecord::Cosigned(tree) => cosigned = Some(tree),
                 JournalRecord::SignedHead(signed) => signed_head = Some(signed),
                 JournalRecord::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
@@ -244,27 +244,27 @@ impl SigningHistory {
                     // lengthen waiting periods.
                     known_arrivals.marks.retain(|mark| mark.position <= from.position.get());
                     known_arrivals.arrivals.clear();
-                    remembered.acknowledged = from;
+                    index.acknowledged = from;
                     cosigned = None;
                     signed_head = None;
                     rolled_back = Some(certificate);
                 }
-                JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
-                JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
+                JournalRecord::Banned(banned) => drop(index.banned.insert(banned)),
+                JournalRecord::Abstained(transfer) => drop(index.abstained.insert(transfer)),
                 JournalRecord::OfflineSessionCompleted(offline_session) => {
-                    remembered.offline_sessions.push(offline_session)
+                    index.offline_sessions.push(offline_session)
                 }
-                JournalRecord::MaybeSigned(maybe_signed) => remembered.keep(maybe_signed, true),
+                JournalRecord::MaybeSigned(maybe_signed) => index.keep(maybe_signed, true),
             }
         }
-        let remembered = Mutex::new(remembered);
+        let index = Mutex::new(index);
         let cosigned = Mutex::new(cosigned);
         let written_signed_head = signed_head.as_ref().map(|signed| signed.head);
         let reading =
-            Mutex::new(Reading { signed_head, written_signed_head, ..Reading::default() });
+            Mutex::new(HeadMetadata { signed_head, written_signed_head, ..HeadMetadata::default() });
         Ok(Self {
             journal: opened.journal,
-            remembered,
+            index,
             cosigned,
             rolled_back,
             known_arrivals,
@@ -287,19 +287,19 @@ impl SigningHistory {
 
     /// Returns the minimal records from which [`Self::open`] rebuilds the same state.
     fn records(&self) -> Vec<JournalRecord> {
-        let remembered = self.lock();
+        let index = self.lock();
         // A batch's record lists its members, so they need no records of their own.
-        let maybe_signed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
+        let maybe_signed = index.by_transfer.iter().flat_map(|(transfer, kept)| {
             let own = kept.iter().filter(move |kept| kept.maybe_signed.transfer == *transfer);
             own.map(|kept| MaybeSigned::clone(&kept.maybe_signed))
         });
         // The rollback must come first, because replaying it discards the state of earlier records.
         let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
         rolled_back
-            .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
-            .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
+            .chain(index.banned.iter().copied().map(JournalRecord::Banned))
+            .chain(index.abstained.iter().copied().map(JournalRecord::Abstained))
             .chain(
-                remembered
+                index
                     .offline_sessions
                     .iter()
                     .cloned()
@@ -310,7 +310,7 @@ impl SigningHistory {
             .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
             .chain(self.cosigned().clone().map(JournalRecord::Cosigned))
             .chain(self.signed_head().map(JournalRecord::SignedHead))
-            .chain([JournalRecord::Verified(remembered.acknowledged)])
+            .chain([JournalRecord::Verified(index.acknowledged)])
             .collect()
     }
 
@@ -394,7 +394,7 @@ impl SigningHistory {
 
     /// Fails if an earlier write to the journal has failed.
     pub fn check_writable(&self) -> Result<(), JournalError> {
-        self.journal.running()
+        self.journal.check_writable()
     }
 
     /// Returns the last head in the journal, which the log copy must reach.
@@ -419,17 +419,17 @@ impl SigningHistory {
         head: Head,
         now: Timestamp,
     ) -> Result<PendingSigning, Refusal> {
-        let mut remembered = self.lock();
-        if !cancels && maybe_signed.transfers().any(|id| remembered.abstained.contains(&id)) {
+        let mut index = self.lock();
+        if !cancels && maybe_signed.transfers().any(|id| index.abstained.contains(&id)) {
             let reason = "this signer has promised not to sign a payment of this transfer: it only \
                            signs a cancellation";
             return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason));
         }
-        let is_acknowledged = remembered.acknowledged.position >= head.position;
-        let earlier = maybe_signed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
+        let is_acknowledged = index.acknowledged.position >= head.position;
+        let earlier = maybe_signed.transfers().filter_map(|id| index.by_transfer.get(&id));
         // A batch's members share its earlier attempts, so compare each attempt only once.
         let mut compared = BTreeSet::new();
-        for Kept { maybe_signed: other, .. } in earlier.flatten() {
+        for RecordedAttempt { maybe_signed: other, .. } in earlier.flatten() {
             if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
                 maybe_signed.conflict_set().check_excludes(
                     other.attempt,
@@ -440,8 +440,8 @@ impl SigningHistory {
         }
         // Don't write an attempt twice, so that repeated requests can't fill the disk.
         let durable =
-            is_acknowledged && remembered.find(&maybe_signed).is_some_and(|kept| kept.durable);
-        remembered.keep(maybe_signed.clone(), false);
+            is_acknowledged && index.find(&maybe_signed).is_some_and(|kept| kept.durable);
+        index.keep(maybe_signed.clone(), false);
         Ok(PendingSigning { maybe_signed, head, durable })
     }
 
@@ -457,9 +457,9 @@ impl SigningHistory {
         let mut records = self.head_records(head, false);
         records.push(JournalRecord::MaybeSigned(maybe_signed.clone()));
         self.journal.append_durable(&records)?;
-        let mut remembered = self.lock();
-        remembered.acknowledge(head);
-        let transfer_history = remembered.by_transfer.get_mut(&maybe_signed.transfer);
+        let mut index = self.lock();
+        index.acknowledge(head);
+        let transfer_history = index.by_transfer.get_mut(&maybe_signed.transfer);
         // The attempt is gone if the transfer has ended in the meantime.
         if let Some(kept) =
             transfer_history.into_iter().flatten().find(|kept| *kept.maybe_signed == maybe_signed)
@@ -524,13 +524,13 @@ impl SigningHistory {
     /// then exist.
     pub fn abstain(&self, transfer: TransferId) -> Result<(), AbstainError> {
         {
-            let mut remembered = self.lock();
-            if remembered.by_transfer.get(&transfer).is_some_and(|kept| !kept.is_empty()) {
+            let mut index = self.lock();
+            if index.by_transfer.get(&transfer).is_some_and(|kept| !kept.is_empty()) {
                 let reason = "an attempt of the transfer is in the signing history, so a signature may exist";
                 return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason).into());
             }
             // Inserted before it is durable, so that concurrent requests see it.
-            remembered.abstained.insert(transfer);
+            index.abstained.insert(transfer);
         }
         self.journal.append_durable(&[JournalRecord::Abstained(transfer)])?;
         Ok(())
@@ -538,8 +538,8 @@ impl SigningHistory {
 
     /// Returns whether exactly these bytes are durably recorded as an attempt of the transfer.
     pub(crate) fn may_have_signed(&self, transfer: TransferId, unsigned: &Bytes) -> bool {
-        let remembered = self.lock();
-        let kept = remembered.by_transfer.get(&transfer);
+        let index = self.lock();
+        let kept = index.by_transfer.get(&transfer);
         kept.into_iter()
             .flatten()
             .any(|kept| kept.durable && kept.maybe_signed.unsigned == *unsigned)
@@ -547,28 +547,28 @@ impl SigningHistory {
 
     /// Evicts ended transfers from memory. Their records stay in the journal.
     pub fn forget(&self, transfers: impl IntoIterator<Item = TransferId>) {
-        let mut remembered = self.lock();
+        let mut index = self.lock();
         for transfer in transfers {
-            remembered.by_transfer.remove(&transfer);
-            remembered.abstained.remove(&transfer);
+            index.by_transfer.remove(&transfer);
+            index.abstained.remove(&transfer);
         }
     }
 
     /// Evicts from memory every transfer for which `alive` returns `false`.
     pub fn retain(&self, alive: impl Fn(TransferId) -> bool) {
-        let mut remembered = self.lock();
-        remembered.by_transfer.retain(|transfer, _| alive(*transfer));
-        remembered.abstained.retain(|transfer| alive(*transfer));
+        let mut index = self.lock();
+        index.by_transfer.retain(|transfer, _| alive(*transfer));
+        index.abstained.retain(|transfer| alive(*transfer));
     }
 
-    fn reading(&self) -> MutexGuard<'_, Reading> {
+    fn reading(&self) -> MutexGuard<'_, HeadMetadata> {
         self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Remembered> {
+    fn lock(&self) -> MutexGuard<'_, HistoryIndex> {
         // Code under the lock can't leave the state inconsistent, so a poisoned lock is still
         // usable.
-        self.remembered.lock().unwrap_or_else(PoisonError::into_inner)
+        self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -54,9 +54,9 @@ impl SigningHistory {
     ///
     /// A payment approved before that time may have been signed, so the signer must not promise
     /// never to sign it.
-    pub(crate) fn knows_since(&self) -> Option<Timestamp> {
-        let remembered = self.lock();
-        let mut newest_first = remembered.offline_sessions.iter().rev();
+    pub(crate) fn complete_since(&self) -> Option<Timestamp> {
+        let index = self.lock();
+        let mut newest_first = index.offline_sessions.iter().rev();
         let mut earliest = newest_first.next()?;
         for previous in newest_first {
             // The sessions between these two are missing from this disk.

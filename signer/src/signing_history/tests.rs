@@ -173,20 +173,20 @@ fn a_repeated_attempt_is_not_written_again() {
 /// Compaction must keep the records of finished transfers too, because a rollback of the log can
 /// reopen them.
 #[test]
-fn a_compacted_journal_still_has_every_attempt_and_promise() {
+fn a_compacted_journal_still_has_every_attempt_and_abstention() {
     let (_directory, path) = journal();
     let signing_history = open(&path);
-    let [paid, given_up] = [1, 2].map(|number| TransferId(Uuid::from_u128(number)));
+    let [paid, abstained] = [1, 2].map(|number| TransferId(Uuid::from_u128(number)));
     for position in 1..=50 {
         record_signing(&signing_history, &attempt(1, 1, 7, 10), position);
     }
-    signing_history.abstain(given_up).unwrap();
+    signing_history.abstain(abstained).unwrap();
     let banned =
         BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, participant: SignerId(Uuid::nil()) };
     signing_history.ban(banned).unwrap();
     let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
     signing_history.cosign(&mut signing_history.cosigned(), cosigned.clone(), head(51)).unwrap();
-    signing_history.forget([paid, given_up]);
+    signing_history.forget([paid, abstained]);
     drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
     drop(open(&path).compact(NOW, 1_000).unwrap());
@@ -272,7 +272,7 @@ fn marks_are_at_least_ten_seconds_apart() {
 }
 
 #[test]
-fn entries_that_no_wait_and_no_limit_needs_get_one_mark_an_hour() {
+fn entries_that_affect_no_delay_or_limit_get_one_mark_an_hour() {
     let (_directory, path) = journal();
     let at = open(&path);
     // Each pair is the time of a read, and the last entry so far that starts a waiting period. Only

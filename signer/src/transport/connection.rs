@@ -44,7 +44,7 @@ impl Connection {
                 flush(&mut tls, &socket)?;
                 continue;
             }
-            wait_until(&socket, end)?;
+            set_read_deadline(&socket, end)?;
             match tls.read_tls(&mut &socket) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(_) => {}
@@ -82,7 +82,7 @@ impl Connection {
                 partial = true;
                 end = deadline(self.limits.frame)?;
             }
-            wait_until(&self.socket, end)?;
+            set_read_deadline(&self.socket, end)?;
             let count = match (&self.socket).read(&mut chunk) {
                 Ok(0) => return Ok(None),
                 Ok(count) => count,
@@ -180,7 +180,7 @@ fn deadline(limit: Duration) -> io::Result<Instant> {
 }
 
 /// Sets the socket's read timeout to expire at `end`. Fails if `end` has passed.
-fn wait_until(socket: &TcpStream, end: Instant) -> io::Result<()> {
+fn set_read_deadline(socket: &TcpStream, end: Instant) -> io::Result<()> {
     let left = end.saturating_duration_since(Instant::now());
     if left.is_zero() {
         return Err(ErrorKind::TimedOut.into());

@@ -64,7 +64,7 @@ pub struct Server {
     tls: Arc<ServerConfig>,
     servers: PinnedServers,
     limits: Limits,
-    stopper: ShutdownHandle,
+    shutdown_handle: ShutdownHandle,
     /// A duplicate of each open connection's socket, by file descriptor, for closing it at
     /// shutdown.
     sockets: Mutex<BTreeMap<RawFd, TcpStream>>,
@@ -95,8 +95,8 @@ impl Server {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         let socket = TcpStream::from(OwnedFd::from(listener.try_clone()?));
-        let stopper = ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
-        Ok(Self { listener, tls, servers, limits, stopper, sockets: Mutex::default() })
+        let shutdown_handle = ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
+        Ok(Self { listener, tls, servers, limits, shutdown_handle, sockets: Mutex::default() })
     }
 
     /// Returns the bound address, including the assigned port if port 0 was requested.
@@ -105,8 +105,8 @@ impl Server {
     }
 
     /// Returns a handle that stops [`Self::run`] from another thread.
-    pub fn stopper(&self) -> ShutdownHandle {
-        self.stopper.clone()
+    pub fn shutdown_handle(&self) -> ShutdownHandle {
+        self.shutdown_handle.clone()
     }
 
     /// Serves requests until stopped through a [`ShutdownHandle`].
@@ -120,7 +120,7 @@ impl Server {
             for _ in 0..self.limits.workers {
                 scope.spawn(|| handle_requests(&queue, handler));
             }
-            while !self.stopper.is_stopped() {
+            while !self.shutdown_handle.is_stopped() {
                 match self.listener.accept().and_then(|(socket, _)| self.admit(socket)) {
                     Ok(Some((number, socket))) => {
                         let requests = requests.clone();
@@ -130,7 +130,7 @@ impl Server {
                         });
                     }
                     Ok(None) => tracing::warn!("too many connections: refused one"),
-                    Err(_) if self.stopper.is_stopped() => {}
+                    Err(_) if self.shutdown_handle.is_stopped() => {}
                     Err(error) => {
                         tracing::warn!(%error, "can't accept a connection");
                         thread::sleep(PAUSE);

@@ -35,7 +35,7 @@ fn public(key: &TlsKey) -> TlsPublicKey {
 type Client = StreamOwned<ClientConnection, TcpStream>;
 
 /// A running listener, and what a client needs to connect to it.
-struct Setting {
+struct Fixture {
     identity: Identity,
     /// The Strongroom server's TLS key, which is initially the only pinned one.
     server_key: TlsKey,
@@ -43,7 +43,7 @@ struct Setting {
     address: SocketAddr,
 }
 
-impl Setting {
+impl Fixture {
     /// Connects with the initially pinned key.
     fn client(&self) -> Client {
         self.client_as(&self.server_key)
@@ -54,7 +54,7 @@ impl Setting {
     }
 
     /// A client that presents the public key of `victim`, but signs the handshake with another key.
-    fn attacker_of(&self, victim: &TlsKey) -> Client {
+    fn impersonating(&self, victim: &TlsKey) -> Client {
         let mut config = self.config(victim);
         let shown = config.client_auth_cert_resolver.resolve(&[], &[SignatureScheme::ED25519]);
         let pair = Arc::new(CertifiedKey::new(shown.unwrap().cert.clone(), Arc::new(new_key())));
@@ -83,7 +83,7 @@ fn quick() -> Limits {
 fn with_server(
     limits: Limits,
     handler: impl Fn(&[u8]) -> Vec<u8> + Sync,
-    body: impl FnOnce(&Setting),
+    body: impl FnOnce(&Fixture),
 ) {
     let home = tempfile::tempdir().unwrap();
     let passphrase = Secret::new(b"p".to_vec());
@@ -95,13 +95,13 @@ fn with_server(
     let pinned = servers.clone();
     let tls = identity.tls_config(move |shown| pinned.contains(shown)).unwrap();
     let server = Server::bind("127.0.0.1:0", tls, servers.clone(), limits).unwrap();
-    let setting = Setting { identity, server_key, servers, address: server.address().unwrap() };
-    let stopper = server.stopper();
+    let fixture = Fixture { identity, server_key, servers, address: server.address().unwrap() };
+    let shutdown_handle = server.shutdown_handle();
     thread::scope(|scope| {
         scope.spawn(|| server.run(&handler));
         // Stop the listener even if `body` panics, or the scope would never end.
-        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| body(&setting)));
-        stopper.stop();
+        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| body(&fixture)));
+        shutdown_handle.stop();
         if let Err(panic) = ended {
             std::panic::resume_unwind(panic);
         }
@@ -109,7 +109,7 @@ fn with_server(
 }
 
 /// Sends one request frame without waiting for the response.
-fn ask(client: &mut Client, id: u64, body: &[u8]) -> std::io::Result<()> {
+fn send_request(client: &mut Client, id: u64, body: &[u8]) -> std::io::Result<()> {
     client.write_all(&encode(id, body).unwrap())?;
     client.flush()
 }
@@ -131,15 +131,15 @@ fn echo(body: &[u8]) -> Vec<u8> {
 
 /// Sends a request, and returns whether it failed to get a response.
 fn is_refused(mut client: Client) -> bool {
-    ask(&mut client, 1, b"{}").and_then(|()| read_response(&mut client)).is_err()
+    send_request(&mut client, 1, b"{}").and_then(|()| read_response(&mut client)).is_err()
 }
 
 #[test]
 fn responses_have_their_requests_ids() {
-    with_server(quick(), echo, |setting| {
-        let mut client = setting.client();
+    with_server(quick(), echo, |fixture| {
+        let mut client = fixture.client();
         for id in 0..50_u64 {
-            ask(&mut client, id, format!("{{\"n\":{id}}}").as_bytes()).unwrap();
+            send_request(&mut client, id, format!("{{\"n\":{id}}}").as_bytes()).unwrap();
         }
         let responses: BTreeMap<_, _> =
             (0..50).map(|_| read_response(&mut client).unwrap()).collect();
@@ -159,10 +159,10 @@ fn a_slow_request_does_not_delay_later_ones() {
         }
         body.to_vec()
     };
-    with_server(quick(), handler, |setting| {
-        let mut client = setting.client();
-        ask(&mut client, 1, b"slow").unwrap();
-        ask(&mut client, 2, b"quick").unwrap();
+    with_server(quick(), handler, |fixture| {
+        let mut client = fixture.client();
+        send_request(&mut client, 1, b"slow").unwrap();
+        send_request(&mut client, 2, b"quick").unwrap();
         assert_eq!(read_response(&mut client).unwrap(), (2, b"quick".to_vec()));
         *gate.lock().unwrap() = true;
         opened.notify_all();
@@ -172,33 +172,33 @@ fn a_slow_request_does_not_delay_later_ones() {
 
 #[test]
 fn only_the_pinned_key_gets_a_response() {
-    with_server(quick(), echo, |setting| {
-        assert!(is_refused(setting.client_as(&new_key())));
-        assert!(is_refused(setting.attacker_of(&setting.server_key)));
-        assert!(!is_refused(setting.client()));
+    with_server(quick(), echo, |fixture| {
+        assert!(is_refused(fixture.client_as(&new_key())));
+        assert!(is_refused(fixture.impersonating(&fixture.server_key)));
+        assert!(!is_refused(fixture.client()));
     });
 }
 
 #[test]
-fn an_old_key_counts_until_the_new_one_connects() {
-    with_server(quick(), echo, |setting| {
+fn an_old_key_is_accepted_until_the_new_one_connects() {
+    with_server(quick(), echo, |fixture| {
         let renewed = new_key();
-        setting.servers.add(public(&renewed)).unwrap();
+        fixture.servers.add(public(&renewed)).unwrap();
         // Presenting the new public key without its private key must not revoke the old key.
-        assert!(is_refused(setting.attacker_of(&renewed)));
-        assert!(!is_refused(setting.client()));
-        assert!(!is_refused(setting.client_as(&renewed)));
-        assert!(is_refused(setting.client()));
+        assert!(is_refused(fixture.impersonating(&renewed)));
+        assert!(!is_refused(fixture.client()));
+        assert!(!is_refused(fixture.client_as(&renewed)));
+        assert!(is_refused(fixture.client()));
     });
 }
 
 #[test]
 fn a_replaced_key_loses_its_open_connection() {
-    with_server(quick(), echo, |setting| {
-        let mut client = setting.client();
-        ask(&mut client, 1, b"{}").unwrap();
+    with_server(quick(), echo, |fixture| {
+        let mut client = fixture.client();
+        send_request(&mut client, 1, b"{}").unwrap();
         read_response(&mut client).unwrap();
-        setting.servers.replace(public(&new_key())).unwrap();
+        fixture.servers.replace(public(&new_key())).unwrap();
         assert!(is_refused(client));
     });
 }
@@ -206,29 +206,29 @@ fn a_replaced_key_loses_its_open_connection() {
 #[test]
 #[expect(deprecated, reason = "an old client has no post-quantum key exchange")]
 fn tls_1_2_and_plain_text_are_refused() {
-    with_server(quick(), echo, |setting| {
+    with_server(quick(), echo, |fixture| {
         let old = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(&[&TLS12])
             .unwrap()
             .with_root_certificates(RootCertStore::empty())
             .with_no_client_auth();
-        let error = ask(&mut setting.connect(old), 1, b"{}").unwrap_err();
+        let error = send_request(&mut fixture.connect(old), 1, b"{}").unwrap_err();
         assert!(error.to_string().contains("ProtocolVersion"), "{error}");
-        let mut plain = TcpStream::connect(setting.address).unwrap();
+        let mut plain = TcpStream::connect(fixture.address).unwrap();
         plain.write_all(&encode(1, b"{}").unwrap()).unwrap();
-        let mut told = Vec::new();
+        let mut received = Vec::new();
         // The listener either sends a TLS alert or resets the connection.
-        let _ = plain.read_to_end(&mut told);
-        assert!(!told.windows(2).any(|window| window == b"{}"));
+        let _ = plain.read_to_end(&mut received);
+        assert!(!received.windows(2).any(|window| window == b"{}"));
     });
 }
 
 #[test]
 fn a_body_over_the_limit_ends_the_connection() {
-    with_server(quick(), echo, |setting| {
-        let mut client = setting.client();
+    with_server(quick(), echo, |fixture| {
+        let mut client = fixture.client();
         let longest = vec![b'x'; MAX_BODY];
-        ask(&mut client, 1, &longest).unwrap();
+        send_request(&mut client, 1, &longest).unwrap();
         assert_eq!(read_response(&mut client).unwrap(), (1, longest));
         let length = u32::try_from(MAX_BODY + 1).unwrap().to_be_bytes();
         client.write_all(&[length.as_slice(), &[0; 8]].concat()).unwrap();
@@ -246,42 +246,42 @@ fn incomplete_frames_and_silence_time_out() {
     let closed = |mut client: Client| {
         assert_eq!(read_response(&mut client).unwrap_err().kind(), ErrorKind::UnexpectedEof);
     };
-    with_server(Limits { frame: brief, idle: long, ..quick() }, echo, |setting| {
+    with_server(Limits { frame: brief, idle: long, ..quick() }, echo, |fixture| {
         for length in [1, HEADER + 1] {
-            let mut client = setting.client();
+            let mut client = fixture.client();
             client.write_all(&encode(1, b"{}").unwrap()[..length]).unwrap();
             closed(client);
             // Again, after a complete frame.
-            let mut client = setting.client();
-            ask(&mut client, 1, b"{}").unwrap();
+            let mut client = fixture.client();
+            send_request(&mut client, 1, b"{}").unwrap();
             read_response(&mut client).unwrap();
             client.write_all(&encode(1, b"{}").unwrap()[..length]).unwrap();
             closed(client);
         }
     });
-    with_server(Limits { idle: brief, frame: long, ..quick() }, echo, |setting| {
-        closed(setting.client());
+    with_server(Limits { idle: brief, frame: long, ..quick() }, echo, |fixture| {
+        closed(fixture.client());
     });
-    with_server(Limits { handshake: brief, ..quick() }, echo, |setting| {
-        let mut mute = TcpStream::connect(setting.address).unwrap();
+    with_server(Limits { handshake: brief, ..quick() }, echo, |fixture| {
+        let mut mute = TcpStream::connect(fixture.address).unwrap();
         assert_eq!(mute.read(&mut [0; 1]).unwrap_or(0), 0);
     });
 }
 
 #[test]
 fn connections_over_the_limit_are_refused() {
-    with_server(Limits { connections: 2, ..quick() }, echo, |setting| {
-        let mut open = [setting.client(), setting.client()];
+    with_server(Limits { connections: 2, ..quick() }, echo, |fixture| {
+        let mut open = [fixture.client(), fixture.client()];
         for client in &mut open {
-            ask(client, 1, b"{}").unwrap();
+            send_request(client, 1, b"{}").unwrap();
             read_response(client).unwrap();
         }
-        assert!(is_refused(setting.client()));
+        assert!(is_refused(fixture.client()));
         let [first, mut second] = open;
         drop(first);
         // The listener frees the slot asynchronously. The other connection keeps working meanwhile.
-        while is_refused(setting.client()) {
-            ask(&mut second, 2, b"{}").unwrap();
+        while is_refused(fixture.client()) {
+            send_request(&mut second, 2, b"{}").unwrap();
             read_response(&mut second).unwrap();
         }
     });
@@ -293,15 +293,15 @@ fn a_panic_in_the_handler_ends_only_its_connection() {
         assert_ne!(body, b"bad", "on purpose");
         body.to_vec()
     };
-    with_server(quick(), handler, |setting| {
-        let mut good = setting.client();
-        let mut bad = setting.client();
+    with_server(quick(), handler, |fixture| {
+        let mut good = fixture.client();
+        let mut bad = fixture.client();
         // More panics than there are workers, to show that a panic doesn't cost a worker.
         for _ in 0..=quick().workers {
-            ask(&mut bad, 1, b"bad").unwrap();
+            send_request(&mut bad, 1, b"bad").unwrap();
             assert!(read_response(&mut bad).is_err());
-            bad = setting.client();
-            ask(&mut good, 1, b"good").unwrap();
+            bad = fixture.client();
+            send_request(&mut good, 1, b"good").unwrap();
             read_response(&mut good).unwrap();
         }
     });
@@ -310,9 +310,9 @@ fn a_panic_in_the_handler_ends_only_its_connection() {
 #[test]
 fn stopping_closes_open_connections() {
     let mut kept = None;
-    with_server(quick(), echo, |setting| {
-        let mut client = setting.client();
-        ask(&mut client, 1, b"{}").unwrap();
+    with_server(quick(), echo, |fixture| {
+        let mut client = fixture.client();
+        send_request(&mut client, 1, b"{}").unwrap();
         read_response(&mut client).unwrap();
         kept = Some(client);
     });

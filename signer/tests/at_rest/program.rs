@@ -18,7 +18,7 @@ use super::{vault::TestVault, write_private};
 
 /// A distinctive value that the tests search for in output, memory and core dumps.
 const PASSPHRASE: &str = "canary-passphrase-5d1c7e20";
-const WITHIN: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(20);
 
 /// A temporary directory with a signer's configuration, secrets and data, and a free port for it.
@@ -74,9 +74,9 @@ impl Home {
     }
 
     /// Runs the binary with these arguments, and asserts that it succeeds.
-    fn done(&self, words: &[&str]) -> Output {
+    fn run_ok(&self, words: &[&str]) -> Output {
         let output = self.command(words).output().unwrap();
-        assert!(output.status.success(), "{words:?}: {}", told(&output));
+        assert!(output.status.success(), "{words:?}: {}", output_text(&output));
         output
     }
 
@@ -84,8 +84,8 @@ impl Home {
     /// start.
     fn init(&self, settings: &Path) {
         let settings = settings.to_str().unwrap();
-        self.done(&["setup", "signer 1", "--config", settings]);
-        self.done(&["pin", &format!("{0}:{0}", "ab".repeat(32)), "--config", settings]);
+        self.run_ok(&["setup", "signer 1", "--config", settings]);
+        self.run_ok(&["pin", &format!("{0}:{0}", "ab".repeat(32)), "--config", settings]);
     }
 
     /// Starts the signer without waiting until it listens.
@@ -106,10 +106,10 @@ impl Home {
     }
 
     /// Polls until `holds` returns true. On timeout, panics with the signer's log.
-    fn until(&self, what: &str, holds: impl Fn() -> bool) {
+    fn wait_until(&self, what: &str, holds: impl Fn() -> bool) {
         let started = Instant::now();
         while !holds() {
-            assert!(started.elapsed() < WITHIN, "timed out waiting for {what}: {}", self.log());
+            assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}: {}", self.log());
             thread::sleep(POLL);
         }
     }
@@ -134,7 +134,7 @@ impl Running {
             if let Some(status) = self.0.try_wait().unwrap() {
                 return status;
             }
-            assert!(started.elapsed() < WITHIN, "the process did not end after its signal");
+            assert!(started.elapsed() < TIMEOUT, "the process did not end after its signal");
             thread::sleep(POLL);
         }
     }
@@ -148,7 +148,7 @@ impl Drop for Running {
 }
 
 /// The process's stdout followed by its stderr.
-fn told(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
 
@@ -162,11 +162,11 @@ fn a_signer_waits_for_its_vault_at_the_start() {
     home.init(&settings);
     vault.seal();
     let running = home.serve(&settings);
-    home.until("the log message", || home.log().contains("waiting for the key"));
+    home.wait_until("the log message", || home.log().contains("waiting for the key"));
     assert!(home.log().contains("can't be used now"), "{}", home.log());
     assert!(!home.listens());
     vault.unseal();
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     // Once started, the signer keeps running without Vault.
     vault.seal();
     assert!(home.listens());
@@ -186,7 +186,7 @@ fn a_wrong_sealing_key_stops_the_start_and_is_explained() {
     let refused =
         home.command(&["serve", "--config"]).arg(home.passphrase_settings()).output().unwrap();
     assert!(!refused.status.success());
-    let words = told(&refused);
+    let words = output_text(&refused);
     assert!(words.contains("is encrypted with a Vault key, not with a passphrase"), "{words}");
     assert!(!words.contains(PASSPHRASE));
 }
@@ -205,7 +205,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
         .env("SOFTHSM2_CONF", &configuration)
         .output()
         .expect("softhsm2-util must be installed (Debian: softhsm2)");
-    assert!(made.status.success(), "{}", told(&made));
+    assert!(made.status.success(), "{}", output_text(&made));
     let settings = home.settings(
         "token.toml",
         &format!(
@@ -221,16 +221,16 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
         |words: &[&str]| home.command(words).env("SOFTHSM2_CONF", &configuration).output().unwrap();
     let init = ["setup", "s", "--config", settings];
     let early = run(&init);
-    assert!(!early.status.success(), "the signer must not create the key itself: {}", told(&early));
+    assert!(!early.status.success(), "the signer must not create the key itself: {}", output_text(&early));
     let made = run(&["wrapping-key", "--config", settings]);
-    assert!(made.status.success(), "{}", told(&made));
+    assert!(made.status.success(), "{}", output_text(&made));
     let again = run(&["wrapping-key", "--config", settings]);
-    assert!(!again.status.success(), "there can be only one key with this label: {}", told(&again));
+    assert!(!again.status.success(), "there can be only one key with this label: {}", output_text(&again));
     let made = run(&init);
     assert!(
         made.status.success(),
         "the key can be created after a failed attempt: {}",
-        told(&made)
+        output_text(&made)
     );
     let refused = run(&["serve", "--config", home.passphrase_settings().to_str().unwrap()]);
     assert!(!refused.status.success());
@@ -239,7 +239,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
 /// The air-gapped commands must detect a network before they prompt for any secret. This relies on
 /// the test host having a network.
 #[test]
-fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
+fn an_offline_signer_refuses_a_networked_host_before_prompting() {
     let home = Home::new();
     let custodian = "00000000-0000-7000-8000-000000000001";
     for words in [
@@ -249,9 +249,9 @@ fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
     ] {
         let refused = home.command(words).output().unwrap();
         assert!(!refused.status.success());
-        let told = told(&refused);
-        assert!(told.contains("this host has a network"), "{told}");
-        assert!(!told.contains("passphrase"), "{told}");
+        let output_text = output_text(&refused);
+        assert!(output_text.contains("this host has a network"), "{output_text}");
+        assert!(!output_text.contains("passphrase"), "{output_text}");
     }
     assert!(!home.path("data").exists());
 }
@@ -276,30 +276,30 @@ fn a_reseal_can_be_killed_at_any_time() {
         child.kill().unwrap();
         child.wait().unwrap();
     }
-    assert!(told(&home.done(&words)).contains("encrypted 2 files"));
-    assert!(told(&home.done(&words)).contains("encrypted 2 files"), "reseal must be idempotent");
+    assert!(output_text(&home.run_ok(&words)).contains("encrypted 2 files"));
+    assert!(output_text(&home.run_ok(&words)).contains("encrypted 2 files"), "reseal must be idempotent");
     let running = home.serve(Path::new(new));
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
 
-    let beside = home.command(&words).output().unwrap();
-    assert!(!beside.status.success(), "the signer is still running: {}", told(&beside));
+    let concurrent = home.command(&words).output().unwrap();
+    assert!(!concurrent.status.success(), "the signer is still running: {}", output_text(&concurrent));
     drop(running);
     let back = ["reseal", "--config", new, "--to", old];
-    home.done(&back);
+    home.run_ok(&back);
     let _running = home.serve(Path::new(old));
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
 }
 
 /// Neither `SIGHUP` nor failing writes to stdout and stderr may stop the signer.
 #[test]
-fn a_signer_outlives_its_terminal_and_a_full_disk() {
+fn a_signer_survives_sighup_and_unwritable_output() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
     let full = || File::options().write(true).open("/dev/full").unwrap();
     let mut command = home.command(&["serve", "--config"]);
     command.arg(home.passphrase_settings()).stdin(Stdio::null()).stdout(full()).stderr(full());
     let running = Running(command.spawn().unwrap());
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     running.signal("HUP");
     running.signal("TERM");
     assert!(running.end().success());
@@ -317,7 +317,7 @@ fn memory_is_locked_and_core_dumps_are_off() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
     let running = home.serve(&home.passphrase_settings());
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     let limits = fs::read_to_string(format!("/proc/{}/limits", running.id())).unwrap();
     let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap();
     assert_eq!(core.split_whitespace().skip(4).take(2).collect::<Vec<_>>(), ["0", "0"], "{core}");
@@ -342,13 +342,13 @@ fn with_a_memory_lock_limit_only_secrets_are_locked() {
     let script = "ulimit -S -l 256 && ulimit -H -l 256 && exec \"$@\"";
     command.args(["-c", script, "sh"]);
     if is_root() {
-        give_away(home.directory.path());
+        chown_to_nobody(home.directory.path());
         command.args(["setpriv", "--reuid", NOBODY, "--regid", NOBODY, "--clear-groups", "--"]);
     }
     command.args([program, "serve", "--config"]).arg(&settings).current_dir(home.directory.path());
     let log = File::create(home.path("log")).unwrap();
     let running = Running(command.stderr(log).spawn().unwrap());
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     assert!(
         home.log().contains("the pages of secrets are locked, up to 262144 bytes"),
         "{}",
@@ -374,10 +374,10 @@ fn is_root() -> bool {
 }
 
 /// Recursively changes the directory's owner to the user `nobody`.
-fn give_away(directory: &Path) {
+fn chown_to_nobody(directory: &Path) {
     let owner = format!("{NOBODY}:{NOBODY}");
-    let done = Command::new("chown").args(["-R", &owner]).arg(directory).status();
-    assert!(done.is_ok_and(|status| status.success()));
+    let run_ok = Command::new("chown").args(["-R", &owner]).arg(directory).status();
+    assert!(run_ok.is_ok_and(|status| status.success()));
 }
 
 /// Starts a command with core dumps enabled, and sends it `SIGQUIT` once `ready` returns. Returns
@@ -408,7 +408,7 @@ fn an_aborted_signer_leaves_no_core_dump() {
     let settings = home.passphrase_settings();
     let mut signer = home.command(&["serve", "--config"]);
     signer.arg(settings);
-    let ours = dumps(signer, directory.path(), || home.until("listening", || home.listens()));
+    let ours = dumps(signer, directory.path(), || home.wait_until("listening", || home.listens()));
     assert!(!ours, "a core was dumped");
     // The control: on a host that never dumps core, this test proves nothing.
     println!("an ordinary program leaves a core here: {others}");
@@ -443,7 +443,7 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
         let home = Home::new();
         home.init(&home.passphrase_settings());
         let running = home.serve(&home.passphrase_settings());
-        home.until("listening", || home.listens());
+        home.wait_until("listening", || home.listens());
         assert!(File::open(format!("/proc/{}/mem", running.id())).is_err());
         return;
     }
@@ -453,7 +453,7 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
     let running = home.serve(&home.passphrase_settings());
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     let contents = memory(running.id());
     assert!(has(&contents, "passphrase.toml"), "the scan must find the signer's data");
     assert!(!has(&contents, PASSPHRASE), "the passphrase is still in memory");
@@ -464,7 +464,7 @@ fn the_passphrase_and_vaults_token_are_wiped_from_memory() {
     vault.make_kek("kek");
     home.init(&home.vault_settings(&vault));
     let running = home.serve(&home.vault_settings(&vault));
-    home.until("listening", || home.listens());
+    home.wait_until("listening", || home.listens());
     let token = fs::read_to_string(vault.token_file()).unwrap();
     let contents = memory(running.id());
     assert!(has(&contents, "vault.toml"), "the scan must find the signer's data");

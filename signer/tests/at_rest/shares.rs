@@ -24,7 +24,7 @@ const CONTEXT: &str = "strongroom/frost-share/v1 key:1 signer:1 epoch:1";
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";
 
 /// The key source for the Vault key named `key`.
-fn under(vault: &TestVault, key: &str) -> KeySource {
+fn vault_key(vault: &TestVault, key: &str) -> KeySource {
     KeySource::External(Arc::new(VaultKek::new(Arc::new(vault.client()), key.to_owned())))
 }
 
@@ -52,7 +52,7 @@ fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
     let home = tempfile::tempdir().unwrap();
     let mut vault = TestVault::start();
     vault.make_kek("kek");
-    let (sealer, path) = sealed(home.path(), &under(&vault, "kek"));
+    let (sealer, path) = sealed(home.path(), &vault_key(&vault, "kek"));
     assert!(opens(&sealer, &path));
 
     vault.seal();
@@ -65,11 +65,11 @@ fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
 
     vault.kill();
     assert!(is_unavailable(&sealer.open_file(&path, CONTEXT)));
-    assert!(is_unavailable(&Sealer::open_under(home.path(), &under(&vault, "kek")).map(drop)));
+    assert!(is_unavailable(&Sealer::open_under(home.path(), &vault_key(&vault, "kek")).map(drop)));
     vault.run();
     vault.unseal();
     assert!(opens(&sealer, &path), "the same sealer must work without a restart");
-    assert!(opens(&Sealer::open_under(home.path(), &under(&vault, "kek")).unwrap(), &path));
+    assert!(opens(&Sealer::open_under(home.path(), &vault_key(&vault, "kek")).unwrap(), &path));
 }
 
 #[test]
@@ -81,20 +81,20 @@ fn a_wrong_key_and_an_unavailable_key_have_different_errors() {
     vault.make_kek("kek");
     vault.make_kek("another");
     other.make_kek("kek");
-    let (_, path) = sealed(home.path(), &under(&vault, "kek"));
+    let (_, path) = sealed(home.path(), &vault_key(&vault, "kek"));
 
-    let named = Sealer::open_under(home.path(), &under(&vault, "another")).err().unwrap();
+    let named = Sealer::open_under(home.path(), &vault_key(&vault, "another")).err().unwrap();
     assert!(matches!(named, SealError::OtherKey { .. }), "{named}");
     assert!(named.to_string().contains("reseal"), "{named}");
-    let elsewhere = Sealer::open_under(home.path(), &under(&other, "kek")).err().unwrap();
+    let elsewhere = Sealer::open_under(home.path(), &vault_key(&other, "kek")).err().unwrap();
     assert!(matches!(elsewhere, SealError::Refused { .. }), "{elsewhere}");
     assert!(elsewhere.to_string().contains("Vault refused the request"), "{elsewhere}");
     let passphrase = KeySource::passphrase(&Secret::new(b"kek".to_vec()));
     let passphrase = Sealer::open_under(home.path(), &passphrase).err().unwrap();
     assert!(matches!(passphrase, SealError::OtherKey { .. }), "{passphrase}");
-    let gone = Sealer::open_under(home.path(), &under(&vault, "never-made")).err().unwrap();
+    let gone = Sealer::open_under(home.path(), &vault_key(&vault, "never-made")).err().unwrap();
     assert!(matches!(gone, SealError::OtherKey { .. }), "{gone}");
-    assert!(opens(&Sealer::open_under(home.path(), &under(&vault, "kek")).unwrap(), &path));
+    assert!(opens(&Sealer::open_under(home.path(), &vault_key(&vault, "kek")).unwrap(), &path));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
     vault.make_kek("kek");
     let home = tempfile::tempdir().unwrap();
     let other = tempfile::tempdir().unwrap();
-    let (sealer, path) = sealed(home.path(), &under(&vault, "kek"));
+    let (sealer, path) = sealed(home.path(), &vault_key(&vault, "kek"));
     for context in [
         "strongroom/frost-share/v1 key:2 signer:1 epoch:1",
         "strongroom/frost-share/v1 key:1 signer:2 epoch:1",
@@ -116,7 +116,7 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
         assert!(matches!(refused, Err(SealError::Refused { .. })), "{context}");
     }
     // The same Vault key, but another signer's directory.
-    let (neighbor, _) = sealed(other.path(), &under(&vault, "kek"));
+    let (neighbor, _) = sealed(other.path(), &vault_key(&vault, "kek"));
     assert!(matches!(neighbor.open_file(&path, CONTEXT), Err(SealError::Foreign { .. })));
 }
 
@@ -173,9 +173,9 @@ fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
         .env(HOME, home.path())
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&ran.stdout);
-    assert!(ran.status.success(), "{told}\n{}", String::from_utf8_lossy(&ran.stderr));
-    assert!(told.contains("1 passed"), "no test is called {name}");
+    let stdout_text = String::from_utf8_lossy(&ran.stdout);
+    assert!(ran.status.success(), "{stdout_text}\n{}", String::from_utf8_lossy(&ran.stderr));
+    assert!(stdout_text.contains("1 passed"), "no test is called {name}");
 }
 
 /// Opens this process's token the way the signer binary does.
@@ -241,7 +241,7 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
         let passphrase = || KeySource::passphrase(&Secret::new(b"correct horse".to_vec()));
         let hsm = || stores.source(&Sealing::Hsm("shares".to_owned())).unwrap();
         let path = sealed(data.path(), &passphrase()).1;
-        let stages = [passphrase(), hsm(), under(&vault, "kek"), passphrase()];
+        let stages = [passphrase(), hsm(), vault_key(&vault, "kek"), passphrase()];
         for pair in stages.windows(2) {
             let moved = Reseal::begin(data.path(), &pair[0], &pair[1]).unwrap().finish();
             assert_eq!(moved.unwrap(), 2);
@@ -252,7 +252,7 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
 
         // The new key becomes unavailable partway through. The old key must still open the share,
         // and a second run must complete.
-        let mut reseal = Reseal::begin(data.path(), &passphrase(), &under(&vault, "kek")).unwrap();
+        let mut reseal = Reseal::begin(data.path(), &passphrase(), &vault_key(&vault, "kek")).unwrap();
         reseal.step().unwrap().unwrap();
         vault.kill();
         let stuck = reseal.finish();
@@ -260,8 +260,8 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
         assert!(opens(&Sealer::open_under(data.path(), &passphrase()).unwrap(), &path));
         vault.run();
         vault.unseal();
-        let again = Reseal::begin(data.path(), &passphrase(), &under(&vault, "kek"));
+        let again = Reseal::begin(data.path(), &passphrase(), &vault_key(&vault, "kek"));
         again.unwrap().finish().unwrap();
-        assert!(opens(&Sealer::open_under(data.path(), &under(&vault, "kek")).unwrap(), &path));
+        assert!(opens(&Sealer::open_under(data.path(), &vault_key(&vault, "kek")).unwrap(), &path));
     });
 }

@@ -29,7 +29,7 @@ const MISSING: &str = "a program is missing: run `scripts/install tpm`";
 /// An exported bash function that wraps `systemd-creds` and first flushes the objects and sessions
 /// that earlier runs left in the TPM's limited memory. The kernel normally does that, but swtpm is
 /// accessed through a plain socket.
-const TIDY_SYSTEMD_CREDS: &str =
+const SYSTEMD_CREDS_WRAPPER: &str =
     r#"() { tpm2_flushcontext -t; tpm2_flushcontext -l; command systemd-creds "$@"; }"#;
 
 /// A running TPM. Dropping it shuts it down.
@@ -60,7 +60,7 @@ impl Tpm {
             thread::sleep(Duration::from_millis(20));
         }
         let measurement = format!("7:sha256={secure_boot_keys:064x}");
-        succeed(tpm.command("tpm2_pcrextend").arg(measurement).output().expect(MISSING));
+        assert_success(tpm.command("tpm2_pcrextend").arg(measurement).output().expect(MISSING));
         tpm
     }
 
@@ -69,7 +69,7 @@ impl Tpm {
         let device = format!("swtpm:path={}", self.socket.display());
         let mut command = Command::new(program);
         command.env("SYSTEMD_TPM2_DEVICE", &device).env("TPM2TOOLS_TCTI", &device);
-        command.env("BASH_FUNC_systemd-creds%%", TIDY_SYSTEMD_CREDS);
+        command.env("BASH_FUNC_systemd-creds%%", SYSTEMD_CREDS_WRAPPER);
         command
     }
 
@@ -101,7 +101,7 @@ impl Drop for Tpm {
     }
 }
 
-fn succeed(output: Output) {
+fn assert_success(output: Output) {
     assert!(output.status.success(), "{}", String::from_utf8(output.stderr).unwrap());
 }
 
@@ -109,7 +109,7 @@ fn succeed(output: Output) {
 fn set_up_signer(root: &Path) -> String {
     let mut setup = Command::new(env!("CARGO_BIN_EXE_strongroom-signer"));
     setup.args(["setup", "zurich", "--config"]).arg(root.join("etc/strongroom/signer.toml"));
-    succeed(setup.current_dir(root).output().unwrap());
+    assert_success(setup.current_dir(root).output().unwrap());
     fs::read_to_string(root.join(PASSPHRASE_FILE)).unwrap()
 }
 
@@ -120,7 +120,7 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
     let chip = tempfile::tempdir().unwrap();
     let passphrase = set_up_signer(root);
     let tpm = Tpm::boot(chip.path(), 1);
-    succeed(tpm.protect(root, &passphrase));
+    assert_success(tpm.protect(root, &passphrase));
     let search = Command::new("grep").args(["-r", &passphrase]).arg(root).output().unwrap();
     assert_eq!(search.status.code(), Some(1), "a file still has the passphrase");
     assert!(!tpm.protect(root, "a slip in a second run").status.success());
@@ -137,12 +137,12 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
 
     // After a firmware update, the operator binds the passphrase again from the paper backup.
     let updated = Tpm::boot(chip.path(), 2);
-    succeed(updated.protect(root, &passphrase));
+    assert_success(updated.protect(root, &passphrase));
     assert_eq!(updated.decrypt(root), Some(passphrase));
 }
 
 #[test]
-fn the_passphrase_stays_if_the_paper_or_the_tpm_fails() {
+fn the_passphrase_file_is_kept_after_a_typo_or_a_tpm_failure() {
     let host = tempfile::tempdir().unwrap();
     let root = host.path();
     let chip = tempfile::tempdir().unwrap();

@@ -13,7 +13,7 @@ use super::{vault::TestVault, write_private};
 
 /// Connects to the Vault or OpenBao at `STRONGROOM_VAULT_URL`, which must have an `aes256-gcm96`
 /// key named `strongroom-test`. If the variable is unset, starts a local Vault and returns it too.
-fn some_vault() -> (Option<TestVault>, Vault) {
+fn external_or_local_vault() -> (Option<TestVault>, Vault) {
     let Ok(url) = std::env::var("STRONGROOM_VAULT_URL") else {
         let vault = TestVault::start();
         vault.make_kek("strongroom-test");
@@ -34,7 +34,7 @@ fn some_vault() -> (Option<TestVault>, Vault) {
 
 /// The Vault policy that `docs/operate/compliance.md` gives the compliance server. Unlike a
 /// signer's, it allows deleting keys.
-const DISPOSABLE: &str = r#"
+const COMPLIANCE_POLICY: &str = r#"
 path "transit/keys/private-*" { capabilities = ["read", "create", "update", "delete"] }
 path "transit/encrypt/private-*" { capabilities = ["update"] }
 path "transit/decrypt/private-*" { capabilities = ["update"] }
@@ -47,7 +47,7 @@ fn data_key() -> Secret {
 #[test]
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_wrapped_key_opens_with_its_key_and_context_only() {
-    let (_running, vault) = some_vault();
+    let (_running, vault) = external_or_local_vault();
     vault.check_wrapping_key("strongroom-test").unwrap();
     let wrapped = vault.encrypt("strongroom-test", b"purpose", &data_key()).unwrap();
     assert!(vault.decrypt("strongroom-test", b"purpose", &wrapped).unwrap() == data_key());
@@ -66,7 +66,7 @@ fn a_wrapped_key_opens_with_its_key_and_context_only() {
 #[test]
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn an_ed25519_key_is_created_once_and_signs() {
-    let (running, vault) = some_vault();
+    let (running, vault) = external_or_local_vault();
     let name = format!("strongroom-{}", uuid::Uuid::now_v7());
     let public = vault.make_ed25519(&name).unwrap();
     assert_eq!(vault.make_ed25519(&name).unwrap(), public, "creation must be idempotent");
@@ -127,14 +127,14 @@ fn a_key_that_vault_could_reveal_or_delete_is_refused() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_destroyed_key_opens_nothing() {
     let vault = TestVault::start();
-    vault.must("PUT", "sys/policies/acl/strongroom-signer", &json!({ "policy": DISPOSABLE }));
+    vault.must("PUT", "sys/policies/acl/strongroom-signer", &json!({ "policy": COMPLIANCE_POLICY }));
     let client = vault.client();
     // Creating and destroying are each repeated, as after a lost response, and must be idempotent.
     for name in ["private-1", "private-2", "private-2"] {
         client.make_wrapping_key(name).unwrap();
     }
     let wrapped = client.encrypt("private-1", b"purpose", &data_key()).unwrap();
-    for _asked_again_after_a_lost_response in 0..2 {
+    for _attempt in 0..2 {
         client.destroy_key("private-1").unwrap();
     }
     let gone = client.decrypt("private-1", b"purpose", &wrapped);
@@ -189,9 +189,9 @@ fn a_hanging_vault_is_unavailable_after_the_time_limit() {
 fn a_server_with_another_certificate_gets_no_token() {
     let vault = TestVault::start();
     vault.make_kek("kek");
-    let stranger = TestVault::start();
+    let other_vault = TestVault::start();
     // The right address, but the client trusts a different CA.
-    let settings = VaultConfig { ca_certificate: Some(stranger.authority()), ..vault.settings() };
+    let settings = VaultConfig { ca_certificate: Some(other_vault.authority()), ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
     let Err(VaultError::Unavailable { what, .. }) = refused else { panic!("{:?}", refused.err()) };
     assert!(what.contains("certificate"), "{what}");

@@ -38,7 +38,7 @@ impl TestVault {
     /// `docs/operate/at-rest.md`.
     pub(crate) fn start() -> Self {
         let home = tempfile::tempdir().unwrap();
-        certify(home.path());
+        create_certificates(home.path());
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let mut vault =
             Self { home, port, process: None, unseal_key: String::new(), root: String::new() };
@@ -121,7 +121,7 @@ impl TestVault {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.process = Some(command.spawn().expect("setpriv (util-linux) starts it"));
         let started = Instant::now();
-        while self.ask("GET", "sys/seal-status", &Value::Null).is_none() {
+        while self.try_request("GET", "sys/seal-status", &Value::Null).is_none() {
             let output = || fs::read_to_string(self.home.path().join("log")).unwrap_or_default();
             assert!(started.elapsed() < READY_WITHIN, "Vault does not start: {}", output());
             thread::sleep(Duration::from_millis(20));
@@ -158,14 +158,14 @@ impl TestVault {
 
     /// Sends a request with the root token, and panics unless it succeeds.
     pub(crate) fn must(&self, method: &str, path: &str, body: &Value) -> Value {
-        let (status, response) = self.ask(method, path, body).expect("a Vault that runs");
+        let (status, response) = self.try_request(method, path, body).expect("a Vault that runs");
         assert!((200..300).contains(&status), "{method} {path}: {status} {response}");
         response
     }
 
     /// Sends a request with the root token, and returns its status and body, or `None` if the
     /// server doesn't respond. Plain HTTP/1.0 over the Unix socket needs no client library.
-    fn ask(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
+    fn try_request(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
         let mut stream = UnixStream::connect(self.socket()).ok()?;
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = format!(
@@ -210,7 +210,7 @@ fn program() -> PathBuf {
 }
 
 /// Creates a CA, and a server certificate for 127.0.0.1 signed by it.
-fn certify(home: &Path) {
+fn create_certificates(home: &Path) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();

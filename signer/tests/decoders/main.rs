@@ -29,7 +29,7 @@ use strongroom_signer::threshold;
 
 /// Generates a sequence of mutations for [`mutate`]. Each has an offset, an operation and its
 /// bytes.
-fn changes() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, Vec<u8>)>> {
+fn mutations() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, Vec<u8>)>> {
     let bytes = prop_oneof![
         prop::collection::vec(any::<u8>(), 1..5),
         Just(vec![0xff; 9]),
@@ -41,9 +41,9 @@ fn changes() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, Vec<u8>)>> {
 
 /// Applies mutations in order. The operations 0 to 4 overwrite, insert, truncate, delete and flip
 /// bits.
-fn changed(seed: &[u8], changes: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<u8> {
+fn mutate(seed: &[u8], mutations: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<u8> {
     let mut message = seed.to_vec();
-    for (place, how, bytes) in changes {
+    for (place, how, bytes) in mutations {
         let place = place.index(message.len() + 1);
         let end = (place + bytes.len()).min(message.len());
         match how {
@@ -59,7 +59,7 @@ fn changed(seed: &[u8], changes: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<u
 
 /// Checks that a decoder doesn't panic on `cases` random inputs and as many mutated seeds. The
 /// decoder makes its own assertions about inputs that it accepts.
-fn survives(name: &str, cases: u32) {
+fn assert_no_panic(name: &str, cases: u32) {
     let read = decoders::decoder(name);
     let seeds = seeds_of(name);
     assert!(!seeds.is_empty(), "no seeds of {name}");
@@ -72,25 +72,25 @@ fn survives(name: &str, cases: u32) {
     };
     runner.run(&any_bytes, of_any).unwrap();
     let mut runner = TestRunner::new(config);
-    let strategy = (any::<prop::sample::Index>(), changes());
-    let of_one = |(which, changes): (prop::sample::Index, Vec<_>)| {
-        read(&changed(&seeds[which.index(seeds.len())].1, &changes));
+    let strategy = (any::<prop::sample::Index>(), mutations());
+    let of_one = |(which, mutations): (prop::sample::Index, Vec<_>)| {
+        read(&mutate(&seeds[which.index(seeds.len())].1, &mutations));
         Ok(())
     };
     runner.run(&strategy, of_one).unwrap();
 }
 
 /// Defines one test per line, from its name, its decoder and the number of cases.
-macro_rules! survivors {
+macro_rules! no_panic_tests {
     ($($test:ident $name:literal $cases:literal)*) => {$(
         #[test]
         fn $test() {
-            survives($name, $cases);
+            assert_no_panic($name, $cases);
         }
     )*};
 }
 
-survivors! {
+no_panic_tests! {
     frames_survive_any_bytes "frame" 512
     requests_survive_any_bytes "request" 512
     responses_survive_any_bytes "response" 512
@@ -135,7 +135,7 @@ fn every_decoder_has_a_test_and_accepted_seeds() {
 
 /// Covers every message that signers send one another, in all rounds of all protocols.
 #[test]
-fn each_of_the_24_kinds_of_messages_can_be_cut_anywhere() {
+fn each_kind_of_round_message_survives_truncation_and_overwriting() {
     assert_eq!(decoders::ROUNDS.len(), 24);
     let read = decoders::decoder("round");
     for (number, kind) in (0_u8..).zip(decoders::ROUNDS) {

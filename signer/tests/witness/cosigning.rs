@@ -53,7 +53,7 @@ fn a_signer_cosigns_the_growing_log() {
 }
 
 #[test]
-fn a_checkpoint_ahead_of_the_own_log_is_not_cosigned() {
+fn a_checkpoint_ahead_of_the_log_copy_is_not_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     home.ledger.grow(3);

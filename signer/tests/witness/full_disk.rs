@@ -21,7 +21,7 @@ use crate::{home::*, steps::Steps as _};
 
 /// Starts the binary with a file size limit of zero, sends it the requests over TLS, and asserts
 /// that it exits with status 1. Returns the last line of its stderr.
-fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
+fn run_until_exit(home: &SignerHome, requests: &[SignerRequest]) -> String {
     let data = home.directory();
     let server = TlsKey::from_seed(&[7; 32]);
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
@@ -63,16 +63,16 @@ fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
 }
 
 #[test]
-fn a_signer_ends_if_it_cant_write_its_journal() {
+fn a_signer_exits_if_it_cant_write_its_journal() {
     let home = SignerHome::connected();
     home.reader().close().unwrap();
-    let words = last_words(&home, &[home.ledger.cosign(0)]);
-    assert!(words.contains("the journal stopped after a failed write"), "{words}");
+    let last_log_line = run_until_exit(&home, &[home.ledger.cosign(0)]);
+    assert!(last_log_line.contains("the journal stopped after a failed write"), "{last_log_line}");
     cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
 }
 
 #[test]
-fn a_signer_ends_if_it_cant_write_its_copy_of_the_log() {
+fn a_signer_exits_if_it_cant_write_its_log_copy() {
     let mut home = SignerHome::connected();
     home.reader().close().unwrap();
     let known_entries = home.ledger.entries.len();
@@ -81,7 +81,7 @@ fn a_signer_ends_if_it_cant_write_its_copy_of_the_log() {
         entries: home.ledger.wire_entries()[known_entries..].to_vec(),
         signed_head: None,
     };
-    let words = last_words(&home, &[extend, home.ledger.cosign(0)]);
-    assert!(words.contains("the log copy stopped after a failed write"), "{words}");
+    let last_log_line = run_until_exit(&home, &[extend, home.ledger.cosign(0)]);
+    assert!(last_log_line.contains("the log copy stopped after a failed write"), "{last_log_line}");
     cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
 }

@@ -42,7 +42,7 @@ use uuid::Uuid;
 use crate::{cold, home::*, steps::Steps as _};
 
 /// What the custodians type to confirm the payment: its amount plus its fee.
-const SIGN: &str = "0.00410000 LTC\n";
+const CONFIRMATION: &str = "0.00410000 LTC\n";
 
 /// An approval lifetime that outlasts the session. The logs of these tests are dated three hours
 /// ago.
@@ -51,22 +51,22 @@ const VALID_S: u64 = 86_400;
 const EXPIRED_S: u64 = 60;
 
 /// Two key custodians who aren't approvers.
-const TWO: [UserId; 2] = KEY_CUSTODIANS;
+const CUSTODIANS: [UserId; 2] = KEY_CUSTODIANS;
 
 /// A medium with the whole log, and a checkpoint that both witnesses have just cosigned.
 fn whole(ledger: &TestLedger) -> String {
-    with(ledger, &ledger.witnessed_by(2))
+    medium_with(ledger, &ledger.witnessed_by(2))
 }
 
 /// A medium with the whole log and this checkpoint.
-fn with(ledger: &TestLedger, checkpoint: &str) -> String {
+fn medium_with(ledger: &TestLedger, checkpoint: &str) -> String {
     let entries = ledger.wire_entries();
     let checkpoint = SignerRequest::Checkpoint { checkpoint: checkpoint.to_owned() };
-    lines(&[SignerRequest::Extend { entries, signed_head: None }, checkpoint])
+    encode_medium(&[SignerRequest::Extend { entries, signed_head: None }, checkpoint])
 }
 
 /// Encodes requests as a medium, one JSON line each.
-fn lines(requests: &[SignerRequest]) -> String {
+fn encode_medium(requests: &[SignerRequest]) -> String {
     requests.iter().map(|request| serde_json::to_string(request).unwrap() + "\n").collect()
 }
 
@@ -77,11 +77,11 @@ fn offline_session(
     custodians: [UserId; 2],
     typed: &str,
 ) -> (Result<OfflineSessionCompleted, OfflineSessionError>, String) {
-    bring(home, &whole(&home.ledger), custodians, typed)
+    session_with_medium(home, &whole(&home.ledger), custodians, typed)
 }
 
 /// Like [`offline_session`], with any medium.
-fn bring(
+fn session_with_medium(
     home: &SignerHome,
     medium: &str,
     custodians: [UserId; 2],
@@ -144,12 +144,12 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
-        let completed_session = offline_session(&home, TWO, "").0.unwrap();
+        let completed_session = offline_session(&home, CUSTODIANS, "").0.unwrap();
         let response = response_for(&completed_session, SessionPurpose::Ceremony { key }, round);
         home.ledger.run(Command::RecordOfflineSession(completed_session));
         cold::record(&mut home.ledger, key, home.me, &response);
     }
-    let completed_session = offline_session(&home, TWO, "").0.unwrap();
+    let completed_session = offline_session(&home, CUSTODIANS, "").0.unwrap();
     let SignerResponse::Signatures { signatures } =
         response_for(&completed_session, SessionPurpose::Proof { key, epoch: 1 }, 1)
     else {
@@ -162,7 +162,7 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
 
 /// A cold wallet with a withdrawal that awaits this signer's signature. Its approval is valid for
 /// `valid_s` seconds.
-fn paying(valid_s: u64) -> (SignerHome, TransferId) {
+fn pending_withdrawal(valid_s: u64) -> (SignerHome, TransferId) {
     let (mut home, key, utxo) = funded();
     let intent = cold::approved(&mut home.ledger, valid_s);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
@@ -189,7 +189,7 @@ fn tighten(ledger: &mut TestLedger, effect: impl Into<RuleEffect>) {
 }
 
 /// Proposes a change and has a quorum approve it.
-fn agree(ledger: &mut TestLedger, subject: Subject) {
+fn approve_change(ledger: &mut TestLedger, subject: Subject) {
     let proposal = ProposalId(Uuid::now_v7());
     let initiator = INITIATOR;
     let expires_at = ledger.now.plus_seconds(3_600);
@@ -200,8 +200,8 @@ fn agree(ledger: &mut TestLedger, subject: Subject) {
 /// The happy path, from air-gapped key generation to a valid partial signature.
 #[test]
 fn an_offline_signer_signs_what_its_own_log_approves() {
-    let (home, transfer) = paying(VALID_S);
-    let (completed_session, screen) = offline_session(&home, TWO, SIGN);
+    let (home, transfer) = pending_withdrawal(VALID_S);
+    let (completed_session, screen) = offline_session(&home, CUSTODIANS, CONFIRMATION);
     let completed_session = completed_session.unwrap();
     for expected in ["PAY           0.00400000 LTC", "Known as:     known", "Fee:          0.0001"]
     {
@@ -221,9 +221,9 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
 
 #[test]
 fn lost_responses_are_given_again_at_the_next_offline_session() {
-    let (home, transfer) = paying(VALID_S);
-    let lost = offline_session(&home, TWO, SIGN).0.unwrap();
-    let again = offline_session(&home, TWO, SIGN).0.unwrap();
+    let (home, transfer) = pending_withdrawal(VALID_S);
+    let lost = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
+    let again = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     assert_eq!(again.number, lost.number + 1);
     assert!(signatures(&lost, transfer).is_some());
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
@@ -233,10 +233,10 @@ fn lost_responses_are_given_again_at_the_next_offline_session() {
 /// `no` and a reason refuses it.
 #[test]
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
-    let (home, transfer) = paying(VALID_S);
-    let left = offline_session(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
+    let (home, transfer) = pending_withdrawal(VALID_S);
+    let left = offline_session(&home, CUSTODIANS, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
-    let refused = offline_session(&home, TWO, "no nobody knows this payment\n").0.unwrap();
+    let refused = offline_session(&home, CUSTODIANS, "no nobody knows this payment\n").0.unwrap();
     let response = refused.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
@@ -251,8 +251,8 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 /// Separation of duties: `ANN` approved the withdrawal, so she can't also be a custodian when it is
 /// signed. The session's other work still proceeds.
 #[test]
-fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
-    let (home, transfer) = paying(VALID_S);
+fn a_custodian_who_approved_a_payment_blocks_only_that_payment() {
+    let (home, transfer) = pending_withdrawal(VALID_S);
     let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
     let response =
         completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
@@ -266,9 +266,9 @@ fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
 }
 
 #[test]
-fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
-    let (home, transfer) = paying(EXPIRED_S);
-    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+fn a_signer_abstains_after_the_approval_has_expired() {
+    let (home, transfer) = pending_withdrawal(EXPIRED_S);
+    let completed_session = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     let response =
         completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
@@ -279,14 +279,14 @@ fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
 
 #[test]
 fn a_freeze_after_the_approval_is_shown_and_obeyed() {
-    let (mut home, transfer) = paying(VALID_S);
+    let (mut home, transfer) = pending_withdrawal(VALID_S);
     let freeze = FreezeId(Uuid::now_v7());
     let scope = FreezeScope::Everything;
     let reason = "a laptop was stolen".to_owned();
     home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
-    assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
-    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+    let summary = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
+    assert_eq!(summary, ["FROZEN: every payment, because: a laptop was stolen"]);
+    let completed_session = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     let response =
         completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
@@ -295,14 +295,14 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
 
 #[test]
 fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
-    let (mut home, transfer) = paying(VALID_S);
+    let (mut home, transfer) = pending_withdrawal(VALID_S);
     // Runs a session. Returns the changes shown to the custodians, and the code with which the
     // payment is refused.
     let refused = |home: &SignerHome| {
         let signer = home.try_open().unwrap();
         medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
         let shown = signer.changes().unwrap().join("\n");
-        let completed_session = finish(&signer, TWO, SIGN).0.unwrap();
+        let completed_session = finish(&signer, CUSTODIANS, CONFIRMATION).0.unwrap();
         signer.close().unwrap();
         let response =
             completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
@@ -317,7 +317,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     let gone = ANN;
     let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
     for change in [UserChange::Enroll(other), UserChange::Remove { user: gone }] {
-        agree(&mut home.ledger, Subject::Users(change));
+        approve_change(&mut home.ledger, Subject::Users(change));
     }
     let (shown, code) = refused(&home);
     assert!(shown.contains(&format!("{gone} is not an approver any more")), "{shown}");
@@ -326,27 +326,27 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
 
 /// A host without a clock battery boots in 1970. It signs again once its clock is right.
 #[test]
-fn a_host_that_believes_it_is_1970_signs_nothing() {
-    let (home, transfer) = paying(VALID_S);
+fn a_host_whose_clock_was_reset_signs_nothing() {
+    let (home, transfer) = pending_withdrawal(VALID_S);
     let signer = home.open_at(|| Timestamp::EPOCH).unwrap();
     let error = medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.code, ErrorCode::SignerClock);
-    refused_by(finish(&signer, TWO, SIGN).0, ErrorCode::SignerClock);
+    refused_by(finish(&signer, CUSTODIANS, CONFIRMATION).0, ErrorCode::SignerClock);
     drop(signer);
-    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+    let completed_session = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     assert!(signatures(&completed_session, transfer).is_some());
 }
 
 #[test]
-fn a_date_that_custodians_mistyped_spoils_no_later_offline_session() {
+fn a_mistyped_date_does_not_block_later_offline_sessions() {
     let home = SignerHome::offline();
     let signer = home.open_at(mistyped_date).unwrap();
     medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
-    refused_by(finish(&signer, TWO, "").0, ErrorCode::SignerCheckpointStale);
+    refused_by(finish(&signer, CUSTODIANS, "").0, ErrorCode::SignerCheckpointStale);
     signer.close().unwrap();
     drop(signer);
-    offline_session(&home, TWO, "").0.unwrap();
+    offline_session(&home, CUSTODIANS, "").0.unwrap();
 }
 
 /// A request that arrives long after its timestamp may have been backdated to evade a velocity
@@ -363,7 +363,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let intent = cold::approved(&mut home.ledger, VALID_S);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
-        let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
+        let completed_session = offline_session(home, CUSTODIANS, CONFIRMATION).0.unwrap();
         let response =
             completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
@@ -383,7 +383,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
 #[test]
 fn changes_are_shown_until_an_offline_session_is_finished() {
     let mut home = SignerHome::offline();
-    offline_session(&home, TWO, "").0.unwrap();
+    offline_session(&home, CUSTODIANS, "").0.unwrap();
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let shown = || {
         let signer = home.try_open().unwrap();
@@ -395,14 +395,14 @@ fn changes_are_shown_until_an_offline_session_is_finished() {
     for _ in 0..2 {
         assert!(shown().contains("policy 2 is in force"), "{}", shown());
     }
-    offline_session(&home, TWO, "").0.unwrap();
+    offline_session(&home, CUSTODIANS, "").0.unwrap();
     assert!(!shown().contains("policy"), "{}", shown());
 }
 
 /// An air-gapped signer can't see when entries were written. An old witnessed checkpoint on the
 /// medium proves that the delay has elapsed.
 #[test]
-fn a_time_lock_passes_while_nobody_visits() {
+fn a_time_lock_elapses_between_offline_sessions() {
     let (mut home, key, utxo) = funded();
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let intent = cold::approved(&mut home.ledger, VALID_S);
@@ -411,42 +411,42 @@ fn a_time_lock_passes_while_nobody_visits() {
     home.ledger.wait(1_800);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     // Without that checkpoint, the signer must assume that the approval was only just written.
-    let late = offline_session(&home, TWO, SIGN).0.unwrap();
+    let late = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     let response = late.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.code, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
     let (before, after) = entries.split_at(then);
-    let medium = lines(&[
+    let medium = encode_medium(&[
         SignerRequest::Extend { entries: before.to_vec(), signed_head: None },
         SignerRequest::Checkpoint { checkpoint: seen },
         SignerRequest::Extend { entries: after.to_vec(), signed_head: None },
         SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
     ]);
-    let completed_session = bring(&home, &medium, TWO, SIGN).0.unwrap();
+    let completed_session = session_with_medium(&home, &medium, CUSTODIANS, CONFIRMATION).0.unwrap();
     assert!(signatures(&completed_session, transfer).is_some());
 }
 
 #[test]
 fn an_offline_session_gives_the_same_signatures_after_any_power_cut() {
-    let (home, transfer) = paying(VALID_S);
+    let (home, transfer) = pending_withdrawal(VALID_S);
     let journal = home.directory().join("journal");
     let before = fs::read(&journal).unwrap().len();
-    let whole = signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer);
+    let whole = signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer);
     assert!(whole.is_some());
     let written = fs::read(&journal).unwrap();
     let mut end = before;
     for line in written[before..].split_inclusive(|byte| *byte == b'\n') {
         // Truncate in the middle of a record, losing it and everything after it.
         fs::write(&journal, &written[..end + line.len() / 2]).unwrap();
-        let again = offline_session(&home, TWO, SIGN).0.unwrap();
+        let again = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
         assert_eq!(signatures(&again, transfer), whole, "after {end} bytes");
         end += line.len();
     }
 }
 
 #[test]
-fn only_key_custodians_can_visit_a_signer() {
+fn only_key_custodians_can_run_an_offline_session() {
     let home = SignerHome::offline();
     refused_by(
         offline_session(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0,
@@ -454,7 +454,7 @@ fn only_key_custodians_can_visit_a_signer() {
     );
     // A networked signer has no offline sessions at all.
     let connected = SignerHome::connected();
-    refused_by(offline_session(&connected, TWO, "").0, ErrorCode::OfflineSessionInvalid);
+    refused_by(offline_session(&connected, CUSTODIANS, "").0, ErrorCode::OfflineSessionInvalid);
 }
 
 /// Cosignatures that are 25 hours old are too stale, while 23 hours are accepted.
@@ -465,11 +465,11 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
         let now = Timestamp::from(std::time::SystemTime::now()).micros();
         home.ledger.witnessed_at(&[Timestamp::from_micros(now - hours * 3_600_000_000); 2])
     };
-    let bring = |checkpoint: &str| bring(&home, &with(&home.ledger, checkpoint), TWO, "").0;
-    refused_by(bring(&cosigned(25)), ErrorCode::SignerCheckpointStale);
-    refused_by(bring(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotWitnessed);
+    let session_with_medium = |checkpoint: &str| session_with_medium(&home, &medium_with(&home.ledger, checkpoint), CUSTODIANS, "").0;
+    refused_by(session_with_medium(&cosigned(25)), ErrorCode::SignerCheckpointStale);
+    refused_by(session_with_medium(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotWitnessed);
     // A networked signer would refuse a checkpoint this old.
-    bring(&cosigned(23)).unwrap();
+    session_with_medium(&cosigned(23)).unwrap();
 }
 
 /// A signer restored from an old disk image has lost part of its signing history, so it could sign
@@ -479,48 +479,48 @@ fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
     let mut home = SignerHome::offline();
     let files = ["journal", "log.jsonl"].map(|name| home.directory().join(name));
     let before = files.clone().map(|file| fs::read(file).unwrap());
-    let completed_session = offline_session(&home, TWO, "").0.unwrap();
+    let completed_session = offline_session(&home, CUSTODIANS, "").0.unwrap();
     home.ledger.run(Command::RecordOfflineSession(completed_session));
     for (file, bytes) in files.iter().zip(before) {
         fs::write(file, bytes).unwrap();
     }
     release_by_quorum(&mut home);
-    assert_eq!(offline_session(&home, TWO, "").0.unwrap().number, 2);
+    assert_eq!(offline_session(&home, CUSTODIANS, "").0.unwrap().number, 2);
 }
 
 /// Asserts that the signer refuses sessions, both before and during its quarantine, and then has a
 /// quorum release it.
 fn release_by_quorum(home: &mut SignerHome) {
-    refused_by(offline_session(home, TWO, "").0, ErrorCode::OfflineSessionRollback);
+    refused_by(offline_session(home, CUSTODIANS, "").0, ErrorCode::OfflineSessionRollback);
     let quarantined = Quarantined { user: OLA, reason: "a new disk".to_owned() };
     home.ledger.run(Command::QuarantineSigner { signer: home.me, quarantined });
-    refused_by(offline_session(home, TWO, "").0, ErrorCode::SignerQuarantined);
+    refused_by(offline_session(home, CUSTODIANS, "").0, ErrorCode::SignerQuarantined);
     let subject = ReleaseSigner { signer: home.me }.into();
-    agree(&mut home.ledger, subject);
+    approve_change(&mut home.ledger, subject);
 }
 
 /// A rebuilt host has an empty journal, so a quorum must release it first.
 #[test]
 fn a_host_made_from_the_mnemonic_signs_after_its_release() {
-    let (mut home, transfer) = paying(VALID_S);
-    let before = signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer);
+    let (mut home, transfer) = pending_withdrawal(VALID_S);
+    let before = signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer);
     assert!(before.is_some());
     home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     // Signing is deterministic (RFC 6979), so the bytes match unless one of the hosts was tampered
     // with.
-    assert_eq!(signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer), before);
+    assert_eq!(signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer), before);
 }
 
 /// A host rebuilt from the mnemonic must not abstain from earlier payments: the old host may have
 /// signed them, and an attacker may be withholding those signatures.
 #[test]
-fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
-    let (mut home, transfer) = paying(EXPIRED_S);
+fn a_rebuilt_host_does_not_abstain_from_earlier_payments() {
+    let (mut home, transfer) = pending_withdrawal(EXPIRED_S);
     home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     for _ in 0..2 {
-        let completed_session = offline_session(&home, TWO, "").0.unwrap();
+        let completed_session = offline_session(&home, CUSTODIANS, "").0.unwrap();
         let response = completed_session.response_to(&SignerRequest::Abstain { transfer });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.code, ErrorCode::SignerAttemptConflict);
@@ -529,7 +529,7 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
 }
 
 #[test]
-fn what_a_corrupt_medium_had_before_the_corruption_stays_valid() {
+fn the_valid_prefix_of_a_corrupt_medium_is_kept() {
     let mut home = SignerHome::offline();
     home.ledger.grow(4);
     let signer = home.try_open().unwrap();
@@ -538,7 +538,7 @@ fn what_a_corrupt_medium_had_before_the_corruption_stays_valid() {
     changed.payload = changed.payload.replacen(':', ": ", 1);
     let first = entries[..2].to_vec();
     let wrong = vec![changed];
-    let corrupt = lines(&[
+    let corrupt = encode_medium(&[
         SignerRequest::Extend { entries: first, signed_head: None },
         SignerRequest::Extend { entries: wrong, signed_head: None },
     ]);
@@ -548,7 +548,7 @@ fn what_a_corrupt_medium_had_before_the_corruption_stays_valid() {
     let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
-    let gap = lines(&[SignerRequest::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
+    let gap = encode_medium(&[SignerRequest::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
     let read = medium::read(&signer, whole.as_bytes()).unwrap();
@@ -581,7 +581,7 @@ fn a_medium_with_another_history_or_with_requests_is_refused() {
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.code, ErrorCode::SignerLogFork);
     // A medium can't carry requests for work: the signer derives those from the log.
-    let request = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
+    let request = encode_medium(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, request.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
 }

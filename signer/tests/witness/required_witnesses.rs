@@ -18,7 +18,7 @@ use crate::{home::*, steps::Steps as _};
 /// Asserts that a request passed the log and witness checks. It then fails as unavailable, because
 /// these tests have no HSM for the key.
 #[track_caller]
-fn goes_ahead(response: &SignerResponse) {
+fn assert_witness_checks_pass(response: &SignerResponse) {
     assert!(matches!(response, SignerResponse::Unavailable { .. }), "{response:?}");
 }
 
@@ -40,7 +40,7 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
         ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
         SignerResponse::Witnessed { size }
     );
-    goes_ahead(&ask(&signer, &request));
+    assert_witness_checks_pass(&ask(&signer, &request));
     // An older checkpoint doesn't reduce the witnessed size.
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
@@ -53,19 +53,19 @@ fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
         &ask(&signer, &SignerRequest::BeginCeremony { key: later }),
         ErrorCode::SignerNotWitnessed,
     );
-    goes_ahead(&ask(&signer, &request));
+    assert_witness_checks_pass(&ask(&signer, &request));
 }
 
 /// Two of the three witnesses are enough for a single-signer key, but not for a key with a
 /// threshold of two.
 #[test]
-fn a_key_of_more_signers_needs_more_witnesses() {
+fn a_higher_threshold_needs_more_witnesses() {
     let mut home = SignerHome::connected();
     let alone = home.ledger.request_key(home.me);
     let shared = home.ledger.request_multisig(home.me);
     let signer = home.reader();
     ask(&signer, &SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
-    goes_ahead(&ask(&signer, &SignerRequest::BeginCeremony { key: alone }));
+    assert_witness_checks_pass(&ask(&signer, &SignerRequest::BeginCeremony { key: alone }));
     let request = SignerRequest::Step {
         work: SessionPurpose::Ceremony { key: shared },
         session: Bytes::default(),
@@ -109,7 +109,7 @@ fn a_key_is_used_with_recent_cosignatures_only() {
         refused(&ask(&signer, &request), ErrorCode::SignerCheckpointStale);
     }
     cover([recent, recent]);
-    goes_ahead(&ask(&signer, &request));
+    assert_witness_checks_pass(&ask(&signer, &request));
 }
 
 #[test]
@@ -121,12 +121,12 @@ fn a_restarted_signer_needs_the_checkpoint_again() {
     let signer = home.reader();
     let cover = SignerRequest::Checkpoint { checkpoint };
     ask(&signer, &cover);
-    goes_ahead(&ask(&signer, &request));
+    assert_witness_checks_pass(&ask(&signer, &request));
     drop(signer);
     let signer = home.reader();
     refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
     ask(&signer, &cover);
-    goes_ahead(&ask(&signer, &request));
+    assert_witness_checks_pass(&ask(&signer, &request));
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_checkpoint_needs_enough_different_witnesses() {
 }
 
 #[test]
-fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
+fn a_checkpoint_ahead_of_the_log_copy_witnesses_nothing() {
     let mut home = SignerHome::connected();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();

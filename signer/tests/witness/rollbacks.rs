@@ -41,7 +41,7 @@ fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
 }
 
 /// Applies the certificate to the signer's files. Returns 0 if there was nothing to truncate.
-fn rolled_back(home: &SignerHome, certificate: &LogRolledBack) -> Result<u64, RollbackError> {
+fn apply_certificate(home: &SignerHome, certificate: &LogRolledBack) -> Result<u64, RollbackError> {
     roll_back(home.directory(), home.genesis(), certificate)
 }
 
@@ -60,15 +60,15 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
         SignerResponse::WitnessConflict { size: home.ledger.size() }
     );
     // The certificate can't be applied while the signer runs.
-    assert!(matches!(rolled_back(&home, &certificate), Err(RollbackError::Journal(_))));
+    assert!(matches!(apply_certificate(&home, &certificate), Err(RollbackError::Journal(_))));
 }
 
 #[test]
 fn a_log_rolls_back_to_where_its_quorum_decided() {
     let (home, mut ledger, certificate) = restored();
-    assert!(rolled_back(&home, &certificate).unwrap() > 0);
+    assert!(apply_certificate(&home, &certificate).unwrap() > 0);
     assert_eq!(
-        rolled_back(&home, &certificate).unwrap(),
+        apply_certificate(&home, &certificate).unwrap(),
         0,
         "the same certificate again changes nothing"
     );
@@ -85,9 +85,9 @@ fn a_log_rolls_back_to_where_its_quorum_decided() {
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history are invalid, because the log's origin has changed.
-    let given_up = home.ledger.witnessed_by(2);
+    let abandoned_log = home.ledger.witnessed_by(2);
     refused(
-        &ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }),
+        &ask(&signer, &SignerRequest::Checkpoint { checkpoint: abandoned_log }),
         ErrorCode::SignerCheckpoint,
     );
     refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
@@ -102,23 +102,23 @@ fn a_log_rolls_back_to_where_its_quorum_decided() {
 #[test]
 fn a_second_rollback_follows_the_first() {
     let (home, mut ledger, certificate) = restored();
-    rolled_back(&home, &certificate).unwrap();
+    apply_certificate(&home, &certificate).unwrap();
     ledger.run(Command::RollBackLog(certificate.clone()));
     ledger.grow(1);
     let from = ledger.size();
-    let mut given_up = ledger.clone();
-    given_up.grow(2);
-    let signer = home.reader_of(&given_up);
-    cosigned(ask(&signer, &given_up.cosign(0)));
+    let mut abandoned_log = ledger.clone();
+    abandoned_log.grow(2);
+    let signer = home.reader_of(&abandoned_log);
+    cosigned(ask(&signer, &abandoned_log.cosign(0)));
     signer.close().unwrap();
     drop(signer);
     assert!(
-        matches!(rolled_back(&home, &certificate), Ok(0)),
+        matches!(apply_certificate(&home, &certificate), Ok(0)),
         "the first rollback is already recorded"
     );
-    let second = given_up.rollback(from, given_up.state.head);
-    assert!(rolled_back(&home, &second).unwrap() > 0);
-    let mut ledger = given_up.rewound(from);
+    let second = abandoned_log.rollback(from, abandoned_log.state.head);
+    assert!(apply_certificate(&home, &second).unwrap() > 0);
+    let mut ledger = abandoned_log.rewound(from);
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
     ledger.run(Command::RollBackLog(second));
@@ -131,7 +131,7 @@ fn a_second_rollback_follows_the_first() {
 #[test]
 fn the_number_of_an_abandoned_rollback_is_not_reused() {
     let (home, ledger, certificate) = restored();
-    rolled_back(&home, &certificate).unwrap();
+    apply_certificate(&home, &certificate).unwrap();
     let mut second = ledger.clone();
     second.run(Command::RollBackLog(certificate));
     second.grow(1);
@@ -141,11 +141,11 @@ fn the_number_of_an_abandoned_rollback_is_not_reused() {
     let from = ledger.size() - 1;
     let again = ledger.rollback(from, second.state.head);
     assert!(matches!(
-        rolled_back(&home, &again),
+        apply_certificate(&home, &again),
         Err(RollbackError::Number { number: 1, last: 1 })
     ));
     let next = ledger.numbered_rollback(2, from, second.state.head);
-    assert!(rolled_back(&home, &next).unwrap() > 0);
+    assert!(apply_certificate(&home, &next).unwrap() > 0);
     let mut ledger = ledger.rewound(from);
     ledger.run(Command::RollBackLog(next));
     let signer = home.reader_of(&ledger);
@@ -159,7 +159,7 @@ fn a_forged_certificate_changes_nothing() {
     let check_refused = |change: &dyn Fn(&mut LogRolledBack)| {
         let mut forged = certificate.clone();
         change(&mut forged);
-        assert!(rolled_back(&home, &forged).is_err(), "{forged:?}");
+        assert!(apply_certificate(&home, &forged).is_err(), "{forged:?}");
     };
     check_refused(&|c| drop(c.signatures.pop()));
     check_refused(&|c| c.signatures[1] = c.signatures[0].clone());
@@ -177,13 +177,13 @@ fn a_forged_certificate_changes_nothing() {
         home.ledger.rollback(ledger.size(), Head { leaf: Digest([3; 32]), ..end }),
     ];
     for signed in cases {
-        let error = rolled_back(&home, &signed).unwrap_err();
+        let error = apply_certificate(&home, &signed).unwrap_err();
         assert!(matches!(error, RollbackError::Further(_)), "{error}");
     }
     let mut other = ledger.clone();
     other.grow(1);
-    let stranger = other.rollback(other.size(), ahead);
-    assert!(matches!(rolled_back(&home, &stranger), Err(RollbackError::Unknown(_))));
+    let unknown_entry = other.rollback(other.size(), ahead);
+    assert!(matches!(apply_certificate(&home, &unknown_entry), Err(RollbackError::Unknown(_))));
     let elsewhere = roll_back(home.directory(), Digest([1; 32]), &certificate);
     assert!(matches!(elsewhere, Err(RollbackError::Genesis { .. })));
     assert_eq!(fs::read(home.copy()).unwrap(), before);
@@ -194,7 +194,7 @@ fn a_forged_certificate_changes_nothing() {
 fn a_rollback_that_crashed_is_completed_at_the_start() {
     let (home, mut ledger, certificate) = restored();
     let whole = fs::read(home.copy()).unwrap();
-    rolled_back(&home, &certificate).unwrap();
+    apply_certificate(&home, &certificate).unwrap();
     let cut = fs::read(home.copy()).unwrap();
     assert!(whole.starts_with(&cut) && whole.len() > cut.len());
     // Simulate a crash after the journal recorded the certificate, but before the log copy was
@@ -225,7 +225,7 @@ fn abstentions_survive_a_rollback() {
     let signing_history = SigningHistory::open(&journal).unwrap();
     signing_history.abstain(transfer).unwrap();
     drop(signing_history);
-    rolled_back(&home, &certificate).unwrap();
+    apply_certificate(&home, &certificate).unwrap();
     home.try_open().unwrap();
     SigningHistory::open(&journal).unwrap().abstain(transfer).unwrap();
     let records = Journal::open::<JournalRecord>(&journal).unwrap().records;
@@ -268,10 +268,10 @@ fn the_number_of_a_rollback_from_the_log_is_not_reused() {
     // The rolled-back log has no record of a rollback, so its next number would be 1. This signer
     // has already cosigned another history under that number.
     let again = home.ledger.numbered_rollback(1, before, home.ledger.state.head);
-    let error = rolled_back(&home, &again).unwrap_err();
+    let error = apply_certificate(&home, &again).unwrap_err();
     assert!(matches!(error, RollbackError::Number { number: 1, last: 1 }), "{error}");
     assert!(
-        rolled_back(&home, &home.ledger.numbered_rollback(2, before, home.ledger.state.head))
+        apply_certificate(&home, &home.ledger.numbered_rollback(2, before, home.ledger.state.head))
             .unwrap()
             > 0
     );

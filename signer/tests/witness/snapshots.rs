@@ -12,7 +12,7 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
-fn file(home: &SignerHome) -> PathBuf {
+fn snapshot_path(home: &SignerHome) -> PathBuf {
     home.directory().join("snapshot")
 }
 
@@ -45,26 +45,26 @@ fn a_signer_applies_only_the_entries_after_its_snapshot() {
 #[test]
 fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
     let home = stopped();
-    let own = fs::read(file(&home)).unwrap();
+    let own = fs::read(snapshot_path(&home)).unwrap();
     let mut changed = own.clone();
     changed[own.len() / 3] ^= 1;
-    let foreign = fs::read(file(&stopped())).unwrap();
+    let foreign = fs::read(snapshot_path(&stopped())).unwrap();
     let cut = own[..own.len() - 1].to_vec();
     for (what, bytes) in [("changed", changed), ("foreign", foreign), ("cut", cut)] {
-        fs::write(file(&home), bytes).unwrap();
+        fs::write(snapshot_path(&home), bytes).unwrap();
         assert_eq!(home.follower().applied(), home.ledger.size(), "{what}");
     }
     // Correctly encrypted for this signer and log, but in a format that this build can't parse.
     let context = format!("signer:{}/log:{}", home.me, home.genesis());
     let older = |out: &mut dyn std::io::Write| out.write_all(br#"{"state":{}}"#);
-    home.sealer().write_snapshot(&file(&home), &context, older).unwrap();
+    home.sealer().write_snapshot(&snapshot_path(&home), &context, older).unwrap();
     assert_eq!(home.follower().applied(), home.ledger.size(), "in an older format");
-    fs::write(file(&home), own).unwrap();
+    fs::write(snapshot_path(&home), own).unwrap();
     assert_eq!(home.follower().applied(), 0);
 }
 
 #[test]
-fn a_snapshot_of_entries_that_a_quorum_gave_up_is_ignored() {
+fn a_snapshot_of_rolled_back_entries_is_ignored() {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);
     let mut ledger = home.ledger.clone();

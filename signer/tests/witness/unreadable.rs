@@ -8,7 +8,7 @@ use strongroom_signer_testkit::LedgerExt as _;
 use crate::{home::*, steps::Steps as _};
 
 #[test]
-fn what_only_a_newer_build_knows_is_no_fork() {
+fn an_entry_from_a_newer_build_is_not_reported_as_a_fork() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     let initialized = home.ledger.clone();

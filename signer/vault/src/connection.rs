@@ -125,7 +125,7 @@ impl Vault {
     ///
     /// `key` is the Vault key to name in errors. The token file is reread for every request,
     /// because an agent may replace it.
-    pub(crate) fn ask<T: DeserializeOwned>(
+    pub(crate) fn call<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,

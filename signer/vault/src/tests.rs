@@ -73,20 +73,20 @@ fn only_https_addresses_have_a_certificate_authority() {
     let missing = home.path().join("missing");
     fs::write(&empty, "no certificate").unwrap();
 
-    let made = |address, ca| Vault::new(settings(address, ca)).err();
-    assert!(matches!(made("https://v.example", None), Some(VaultError::Settings(_))));
+    let new_error = |address, ca| Vault::new(settings(address, ca)).err();
+    assert!(matches!(new_error("https://v.example", None), Some(VaultError::Settings(_))));
     for bad in [&empty, &missing] {
-        let error = made("https://v.example", Some(bad));
+        let error = new_error("https://v.example", Some(bad));
         assert!(matches!(error, Some(VaultError::Authority { .. })));
     }
     for here in ["http://127.0.0.1:1", "unix:/nowhere"] {
-        assert!(matches!(made(here, Some(&empty)), Some(VaultError::Settings(_))));
-        assert!(made(here, None).is_none());
+        assert!(matches!(new_error(here, Some(&empty)), Some(VaultError::Settings(_))));
+        assert!(new_error(here, None).is_none());
     }
 }
 
 #[test]
-fn a_keys_name_never_leads_out_of_the_transit_engine() {
+fn a_key_name_cannot_escape_the_transit_mount() {
     let vault = Vault::new(settings("http://127.0.0.1:1", None)).unwrap();
     for (path, url) in [
         ("keys/kek", "http://127.0.0.1:1/v1/team/transit/keys/kek"),

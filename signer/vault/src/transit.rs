@@ -90,7 +90,7 @@ impl Vault {
         let text = Zeroizing::new(STANDARD.encode(secret.expose()));
         let body = json!({ "plaintext": *text, "associated_data": STANDARD.encode(purpose) });
         let path = format!("encrypt/{name}");
-        let response: Encrypted = self.ask(Method::POST, &path, name, Some(&body))?;
+        let response: Encrypted = self.call(Method::POST, &path, name, Some(&body))?;
         Ok(response.ciphertext)
     }
 
@@ -103,7 +103,7 @@ impl Vault {
     ) -> Result<Secret, VaultError> {
         let body = json!({ "ciphertext": ciphertext, "associated_data": STANDARD.encode(purpose) });
         let path = format!("decrypt/{name}");
-        let response: Decrypted = self.ask(Method::POST, &path, name, Some(&body))?;
+        let response: Decrypted = self.call(Method::POST, &path, name, Some(&body))?;
         let text = Zeroizing::new(response.plaintext);
         let bytes = STANDARD.decode(text.as_bytes());
         bytes
@@ -153,7 +153,7 @@ impl Vault {
     ) -> Result<[u8; 64], VaultError> {
         let body = json!({ "input": STANDARD.encode(message), "key_version": VERSION });
         let path = format!("sign/{name}");
-        let response: Signed = self.ask(Method::POST, &path, name, Some(&body))?;
+        let response: Signed = self.call(Method::POST, &path, name, Some(&body))?;
         let wrong = || VaultError::WrongSignature { key: name.to_owned() };
         let raw = response.signature.strip_prefix("vault:v1:").ok_or_else(wrong)?;
         let raw = STANDARD.decode(raw).ok().and_then(|raw| <[u8; 64]>::try_from(raw).ok());
@@ -193,6 +193,6 @@ impl Vault {
     }
 
     fn key(&self, name: &str) -> Result<Key, VaultError> {
-        self.ask(Method::GET, &format!("keys/{name}"), name, None)
+        self.call(Method::GET, &format!("keys/{name}"), name, None)
     }
 }

@@ -178,7 +178,7 @@ impl Heist {
         let votes = log.state.proposals.get(&proposal)?.votes()?;
         let group = votes.opened.quorums.users();
         // The attacker also asks those who have voted already, or have no say.
-        let asks_anybody = self.cheats();
+        let asks_all_owners = self.cheats();
         let is_due = |owner: &&KeyOwner| {
             group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
         };
@@ -186,7 +186,7 @@ impl Heist {
             cast.users
                 .iter()
                 .chain(&cast.auto_approvers)
-                .filter(|owner| asks_anybody || is_due(owner)),
+                .filter(|owner| asks_all_owners || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
         let message =

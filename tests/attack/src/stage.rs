@@ -321,11 +321,11 @@ impl Cast {
     /// forbids these labels.
     fn forbid_attacker(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
         let network = self.layout.network;
-        let anybody: Address = Address::ANY.parse().unwrap();
+        let any_address: Address = Address::ANY.parse().unwrap();
         let blocked =
             [("accomplice", self.accomplice.clone()), ("attacker", self.payees[3].clone())];
         let labels = blocked.iter().map(|(name, _)| label(name)).collect();
-        for (name, address) in [("anybody", anybody)].into_iter().chain(blocked) {
+        for (name, address) in [("anybody", any_address)].into_iter().chain(blocked) {
             destinations.push(Destination {
                 network,
                 address,

@@ -138,7 +138,7 @@ impl CrashWalk {
         }
     }
 
-    fn everybody_was_paid_once(&self) {
+    fn each_payee_was_paid_once(&self) {
         for (destination, amount) in &self.paid {
             assert_eq!(self.received(destination), *amount, "{destination}");
         }
@@ -241,7 +241,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
     walk.settle(&transfer);
 
     signed_and_later(&mut walk);
-    walk.everybody_was_paid_once();
+    walk.each_payee_was_paid_once();
     walk.strongroom.stop();
 }
 
@@ -388,7 +388,7 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
         back(&mut walk);
         walk.settle(&transfer);
     }
-    walk.everybody_was_paid_once();
+    walk.each_payee_was_paid_once();
     walk.strongroom.stop();
 }
 
@@ -424,6 +424,6 @@ fn two_of_three_signers_sign_and_one_alone_waits() {
     assert!(waiting["transaction"]["txid"].is_null(), "{waiting}");
     walk.strongroom.signers[0].start();
     walk.settle(&transfer);
-    walk.everybody_was_paid_once();
+    walk.each_payee_was_paid_once();
     walk.strongroom.stop();
 }

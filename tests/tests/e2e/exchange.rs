@@ -11,7 +11,7 @@ use strongroom_sandbox::approving::{Orders, serve_orders};
 use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, Exchange, MAX_ETHER_A_DAY, Networks,
 };
-use strongroom_sandbox::journey::{TIMEOUT, address_of_nobody, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, unowned_address, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -25,7 +25,7 @@ fn an_exchange_runs_its_day_without_humans() {
     strongroom.reconcile();
     strongroom.enroll_observer("poll_ms = 200");
     strongroom.observer().start();
-    let listed = address_of_nobody(NETWORK);
+    let listed = unowned_address(NETWORK);
     let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
     let exchange = Exchange::open(&strongroom, &compliance);
 
@@ -94,7 +94,7 @@ impl<'a> Attacker<'a> {
         exchange: &'a Exchange,
         compliance: &ComplianceServer,
     ) -> Self {
-        let address = address_of_nobody(NETWORK);
+        let address = unowned_address(NETWORK);
         let client = strongroom.desk.client_id(&exchange.ether);
         let person = strongroom.root.join("person.json").display().to_string();
         let details = json!({ "names": ["Example Exchange"], "is_company": true, "country": "AT" });
@@ -144,7 +144,7 @@ impl<'a> Attacker<'a> {
 
     fn changed_withdrawals_are_rejected(&self) {
         for (field, ordered) in
-            [("amount", (SMALL - 1).to_string()), ("destination", address_of_nobody(NETWORK))]
+            [("amount", (SMALL - 1).to_string()), ("destination", unowned_address(NETWORK))]
         {
             let reference = format!("another-{field}");
             let withdrawal = self.withdrawal(&reference, SMALL);

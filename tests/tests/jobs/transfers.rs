@@ -707,7 +707,7 @@ async fn pay_with_invalid_parts(count: usize) -> FaultyLog {
 }
 
 #[test]
-fn nobody_is_accused_of_one_invalid_partial_signature() {
+fn no_signer_is_accused_of_one_invalid_partial_signature() {
     simulate(async {
         let log = pay_with_invalid_parts(1).await;
         log.assert_counts(&[("key.quarantined", 0), ("transfer.attempt-signed", 1)]).await;

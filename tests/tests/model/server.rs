@@ -146,7 +146,7 @@ impl Bounds {
             let wanted = match payment.pays {
                 Pays::Payee => true,
                 Pays::Attacker => self.tricks,
-                Pays::Nobody => self.cancels_on_chain,
+                Pays::NoPayee => self.cancels_on_chain,
             };
             if !wanted {
                 continue;

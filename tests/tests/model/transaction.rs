@@ -30,7 +30,7 @@ pub(crate) enum Pays {
     Attacker,
     /// The wallet itself gets everything back, which only makes conflicting transactions
     /// impossible.
-    Nobody,
+    NoPayee,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +52,7 @@ pub(crate) const ALL: &[Transaction] = &[
     // Pays an attacker.
     Transaction { transfer: 0, utxos: 0b01, pays: Pays::Attacker, fee: 1 },
     // The cancellation.
-    Transaction { transfer: 0, utxos: 0b01, pays: Pays::Nobody, fee: 3 },
+    Transaction { transfer: 0, utxos: 0b01, pays: Pays::NoPayee, fee: 3 },
     Transaction { transfer: 1, utxos: 0b10, pays: Pays::Payee, fee: 1 },
     Transaction { transfer: 1, utxos: 0b01, pays: Pays::Payee, fee: 1 },
 ];
@@ -86,7 +86,7 @@ impl Transaction {
     }
 
     pub(crate) fn is_cancellation(&self) -> bool {
-        self.pays == Pays::Nobody
+        self.pays == Pays::NoPayee
     }
 
     /// Whether it does what the intent says, within the max fee.

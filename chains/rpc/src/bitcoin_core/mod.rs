@@ -158,7 +158,7 @@ impl ChainNode for BitcoinNode {
             let Some(hash) = Self::block_hash(self, height).await? else { return Ok(None) };
             let block = Self::block(self, &hash).await?.filter(|block| block.height == height);
             let Some(mut block) = block else { return Ok(None) };
-            transaction::name_source_addresses(self, &mut block, &mut *is_ours).await?;
+            transaction::resolve_source_addresses(self, &mut block, &mut *is_ours).await?;
             Ok(Some(block.payments_to_us(self.chain, is_ours)))
         })
     }

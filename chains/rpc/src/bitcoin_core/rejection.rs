@@ -46,16 +46,16 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if ![DESERIALIZATION, VERIFY_ERROR, VERIFY_REJECTED, ALREADY_IN_CHAIN].contains(&code) {
         return None;
     }
-    let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
     // btcd also uses -27 for transactions in the mempool.
-    if code == ALREADY_IN_CHAIN || says(&KNOWN) {
+    if code == ALREADY_IN_CHAIN || mentions(&KNOWN) {
         return Some(Verdict::Known);
     }
-    Some(Verdict::No(match code {
+    Some(Verdict::Rejected(match code {
         DESERIALIZATION => RejectionReason::Invalid,
-        _ if says(&SUPERSEDED) => RejectionReason::Superseded,
-        _ if says(&CONFLICTING) => RejectionReason::Conflicting,
-        _ if says(&TOO_CHEAP) => RejectionReason::FeeTooLow,
+        _ if mentions(&SUPERSEDED) => RejectionReason::Superseded,
+        _ if mentions(&CONFLICTING) => RejectionReason::Conflicting,
+        _ if mentions(&TOO_CHEAP) => RejectionReason::FeeTooLow,
         _ => RejectionReason::Invalid,
     }))
 }
@@ -68,6 +68,6 @@ mod tests {
     fn bchds_conflict_is_not_taken_for_an_invalid_transaction() {
         let message =
             "TX rejected: output e6b0:0 already spent by transaction 31cb in the memory pool";
-        assert!(matches!(verdict(-26, message), Some(Verdict::No(RejectionReason::Conflicting))));
+        assert!(matches!(verdict(-26, message), Some(Verdict::Rejected(RejectionReason::Conflicting))));
     }
 }

@@ -77,7 +77,7 @@ async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, No
 ///
 /// This is needed only when neither the block nor the input reveals the script: for Taproot spends
 /// on Litecoin Core and btcd. Source addresses that the node can't find remain unknown.
-pub(super) async fn name_source_addresses(
+pub(super) async fn resolve_source_addresses(
     node: &BitcoinNode,
     block: &mut Block,
     is_ours: IsOurs<'_>,

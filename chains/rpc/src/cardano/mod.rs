@@ -110,8 +110,8 @@ impl CardanoNode {
         let Some(TransactionResponse { block: Hash(hash), block_height: height, valid_contract }) =
             transaction
         else {
-            let waits: Option<Value> = self.find(&format!("mempool/{id}")).await?;
-            let status = waits.map_or(TransactionStatus::Unknown, |_| TransactionStatus::InMempool);
+            let in_mempool: Option<Value> = self.find(&format!("mempool/{id}")).await?;
+            let status = in_mempool.map_or(TransactionStatus::Unknown, |_| TransactionStatus::InMempool);
             return Ok(status);
         };
         let (tip, _) = self.last_block().await?;

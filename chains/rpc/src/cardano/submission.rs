@@ -13,7 +13,7 @@ const METHOD: &str = "tx/submit";
 ///
 /// A transaction that is already in a block or in the mempool is rejected as having spent inputs,
 /// so on `Superseded` the caller must look up the transaction itself.
-const REFUSALS: [(&str, RejectionReason); 5] = [
+const REJECTIONS: [(&str, RejectionReason); 5] = [
     ("BadInputsUTxO", RejectionReason::Superseded),
     ("All inputs are spent", RejectionReason::Superseded),
     ("OutsideValidityIntervalUTxO", RejectionReason::Expired),
@@ -22,7 +22,7 @@ const REFUSALS: [(&str, RejectionReason); 5] = [
 ];
 
 fn refusal(status: u16, message: &str) -> Option<RejectionReason> {
-    let refusal = REFUSALS.into_iter().find(|(name, _)| message.contains(name));
+    let refusal = REJECTIONS.into_iter().find(|(name, _)| message.contains(name));
     refusal.filter(|_| status == 400).map(|(_, reason)| reason)
 }
 
@@ -38,7 +38,7 @@ impl CardanoNode {
         // For example, HTTP 425 means that the node's mempool is full.
         let unknown = || format!("it responds with HTTP {status}: {}", shorten(&message));
         let reason = refusal(status, &message).ok_or_else(|| self.rpc.unavailable(unknown()))?;
-        Ok(Verdict::No(reason).with_message(&message))
+        Ok(Verdict::Rejected(reason).with_message(&message))
     }
 }
 

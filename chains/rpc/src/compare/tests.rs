@@ -38,7 +38,7 @@ const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 /// The number of confirmations that the policy requires.
 const REQUIRED: u32 = 3;
 /// The lowest confirmation count that satisfies [`REQUIRED`].
-const DEEP: u64 = 3;
+const CONFIRMED: u64 = 3;
 
 /// Returns output 0 of a fake transaction whose txid is derived from `n`.
 fn outpoint(n: u8) -> OutPoint {
@@ -58,13 +58,13 @@ struct WalletLog(State);
 impl WalletLog {
     /// Creates a hot wallet that has an omnibus address and no funds.
     fn on(network: Network) -> Self {
-        let mut book = Self(State::default());
+        let mut log = Self(State::default());
         let key = KeyId(Uuid::from_u128(4));
-        book.wallet(Created { network, key, tier: Tier::Hot });
+        log.wallet(Created { network, key, tier: Tier::Hot });
         let address = "rltc1qours".parse().unwrap();
         let path = AddressPath::OMNIBUS;
-        book.wallet(AddressDerived { address, path, account: Some(ACCOUNT) });
-        book
+        log.wallet(AddressDerived { address, path, account: Some(ACCOUNT) });
+        log
     }
 
     /// Applies an event to the state.
@@ -200,7 +200,7 @@ impl ReadState for WalletLog {
 /// own transactions spent the missing UTXOs. The stub node has only the genesis block, and its
 /// mempool contains only the transaction of `in_mempool`.
 async fn gap_after_scan(
-    book: &WalletLog,
+    log: &WalletLog,
     mut recorded: RecordedFunds,
     held: &[OnChainBalance],
     in_mempool: &OutPoint,
@@ -214,10 +214,10 @@ async fn gap_after_scan(
         ("getblock", json!({ "hash": genesis, "height": 0, "confirmations": 1, "tx": [] })),
     ];
     let node = connect(LTC.network(), serve(responses).await).unwrap();
-    for outpoint in spent_by_us(book, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap() {
+    for outpoint in spent_by_us(log, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap() {
         recorded.mark_spent(&outpoint);
     }
-    book.compare(&recorded, held).gap()
+    log.compare(&recorded, held).gap()
 }
 
 /// The block at which the scan observed the chain.
@@ -226,11 +226,11 @@ fn block() -> BlockRef {
 }
 
 #[test]
-fn a_utxo_that_the_chain_lacks_is_a_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
-    let what = book.compare(&book.recorded(), &[]);
+fn a_utxo_missing_on_chain_is_a_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    assert_eq!(log.gap(&[utxo(1, 500, CONFIRMED)]), Gap::None);
+    let result = log.compare(&log.recorded(), &[]);
     let ledger = Amount::new(500);
     let chain = Amount::ZERO;
     let wallet = WALLET;
@@ -238,22 +238,22 @@ fn a_utxo_that_the_chain_lacks_is_a_discrepancy() {
     let address = None;
     let expected =
         DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block: block() };
-    assert_eq!(what, expected);
-    assert_eq!(what.gap(), Gap::Less(Amount::new(500)), "the chain lacks the UTXO");
+    assert_eq!(result, expected);
+    assert_eq!(result.gap(), Gap::Less(Amount::new(500)), "the chain lacks the UTXO");
 }
 
 #[test]
 fn each_asset_of_a_utxo_is_compared() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().unwrap();
-    let mut book = WalletLog::on(Network::CARDANO);
+    let mut log = WalletLog::on(Network::CARDANO);
     let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
-    book.wallet(UtxoAdded {
+    log.wallet(UtxoAdded {
         utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only },
     });
-    let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
+    let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, CONFIRMED) };
     let gaps = |holdings: &[OnChainBalance]| {
-        let results = book.compare_all(&book.recorded(), holdings);
+        let results = log.compare_all(&log.recorded(), holdings);
         results.iter().map(DiscrepancyKind::gap).collect::<Vec<_>>()
     };
     assert_eq!(gaps(&[held(ada, 500), held(usdx, 7)]), [Gap::None, Gap::None]);
@@ -262,9 +262,9 @@ fn each_asset_of_a_utxo_is_compared() {
 
 #[test]
 fn an_unrecorded_utxo_is_a_discrepancy_once_it_is_confirmed() {
-    let book = WalletLog::on(Network::LITECOIN_REGTEST);
-    assert_eq!(book.gap(&[utxo(9, 70, DEEP - 1)]), Gap::None);
-    assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::More(Amount::new(70)));
+    let log = WalletLog::on(Network::LITECOIN_REGTEST);
+    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED - 1)]), Gap::None);
+    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED)]), Gap::More(Amount::new(70)));
 }
 
 /// Returns the stream and the first event of a deposit of 70 at `outpoint(9)`.
@@ -286,24 +286,24 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
 }
 
 #[test]
-fn a_deposit_that_waits_for_confirmations_is_no_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+fn a_confirming_deposit_is_not_a_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
     let (deposit, seen) = seen(LTC);
-    book.put(deposit, DepositEvent::from(seen));
-    assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::None);
+    log.put(deposit, DepositEvent::from(seen));
+    assert_eq!(log.gap(&[utxo(9, 70, CONFIRMED)]), Gap::None);
 }
 
 /// Otherwise the deposit could be credited twice: once when users resolve the surplus, and again
 /// when it passes screening.
 #[test]
-fn a_deposit_that_waits_for_compliance_is_no_discrepancy() {
+fn a_deposit_pending_screening_is_not_a_discrepancy() {
     for asset in [LTC, ETH] {
-        let mut book = WalletLog::on(asset.network());
+        let mut log = WalletLog::on(asset.network());
         let (deposit, seen) = seen(asset);
-        book.put(deposit, DepositEvent::from(seen));
-        book.put(deposit, DepositEvent::from(QueuedForScreening { confirmations: REQUIRED }));
+        log.put(deposit, DepositEvent::from(seen));
+        log.put(deposit, DepositEvent::from(QueuedForScreening { confirmations: REQUIRED }));
         assert_eq!(
-            book.gap(&[OnChainBalance { asset, ..utxo(9, 70, DEEP) }]),
+            log.gap(&[OnChainBalance { asset, ..utxo(9, 70, CONFIRMED) }]),
             Gap::None,
             "{asset}"
         );
@@ -311,102 +311,102 @@ fn a_deposit_that_waits_for_compliance_is_no_discrepancy() {
 }
 
 #[test]
-fn a_change_during_a_scan_is_no_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    let recorded = book.recorded();
+fn events_during_a_scan_cause_no_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    let recorded = log.recorded();
     // While the node scans, a deposit is credited and the earlier UTXO is spent.
-    book.utxo(2, 70);
-    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    book.wallet(UtxosSpent { transfer: TRANSFER });
-    let holdings = [utxo(1, 500, DEEP), utxo(2, 70, DEEP)];
-    assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
-    assert_eq!(book.compare(&recorded, &holdings[..1]).gap(), Gap::None);
+    log.utxo(2, 70);
+    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    log.wallet(UtxosSpent { transfer: TRANSFER });
+    let holdings = [utxo(1, 500, CONFIRMED), utxo(2, 70, CONFIRMED)];
+    assert_eq!(log.compare(&recorded, &holdings).gap(), Gap::None);
+    assert_eq!(log.compare(&recorded, &holdings[..1]).gap(), Gap::None);
 }
 
 /// The snapshot is copied in batches (`COPY_BATCH` is 2 in tests). A UTXO that is reserved between
 /// two batches must still be copied.
 #[test]
-fn a_change_while_a_wallet_is_copied_is_no_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+fn events_between_copy_batches_cause_no_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
     for n in 1..=5 {
-        book.utxo(n, 500);
+        log.utxo(n, 500);
     }
-    let mut recorded = RecordedFunds::begin(&book.0, WALLET).unwrap();
-    assert!(recorded.copy_utxos(&book.0, WALLET), "more UTXOs remain to be copied");
-    book.utxo(0, 70);
-    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
-    while recorded.copy_utxos(&book.0, WALLET) {}
+    let mut recorded = RecordedFunds::begin(&log.0, WALLET).unwrap();
+    assert!(recorded.copy_utxos(&log.0, WALLET), "more UTXOs remain to be copied");
+    log.utxo(0, 70);
+    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
+    while recorded.copy_utxos(&log.0, WALLET) {}
     let utxos = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
-    let holdings = utxos.map(|(n, amount)| utxo(n, amount, DEEP));
-    assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
-    let lacks = book.compare(&recorded, &holdings[..5]).gap();
+    let holdings = utxos.map(|(n, amount)| utxo(n, amount, CONFIRMED));
+    assert_eq!(log.compare(&recorded, &holdings).gap(), Gap::None);
+    let lacks = log.compare(&recorded, &holdings[..5]).gap();
     assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
 }
 
 #[tokio::test]
-async fn what_an_open_transfer_spends_and_gets_back_is_no_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    book.signed(1, &outpoint(2));
+async fn inputs_and_change_of_an_open_transfer_cause_no_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    log.signed(1, &outpoint(2));
     // Before the transaction is mined, the node reports its input. Afterwards, it reports the
     // change.
-    assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
-    let change = [utxo(2, 400, DEEP)];
-    assert_eq!(gap_after_scan(&book, book.recorded(), &change, &outpoint(7)).await, Gap::None);
+    assert_eq!(log.gap(&[utxo(1, 500, CONFIRMED)]), Gap::None);
+    let change = [utxo(2, 400, CONFIRMED)];
+    assert_eq!(gap_after_scan(&log, log.recorded(), &change, &outpoint(7)).await, Gap::None);
 }
 
 /// The input is gone, but the node doesn't know our transaction, so another transaction spent it.
 #[tokio::test]
 async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    book.signed(1, &outpoint(2));
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    log.signed(1, &outpoint(2));
     let theft = outpoint(7);
-    let gap = gap_after_scan(&book, book.recorded(), &[], &theft).await;
+    let gap = gap_after_scan(&log, log.recorded(), &[], &theft).await;
     assert_eq!(gap, Gap::Less(Amount::new(500)));
 }
 
 #[test]
 fn a_reserved_utxo_must_still_be_on_the_chain() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    assert_eq!(book.gap(&[]), Gap::Less(Amount::new(500)));
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    assert_eq!(log.gap(&[]), Gap::Less(Amount::new(500)));
 }
 
 #[test]
-fn a_utxo_that_a_reorg_removed_is_no_discrepancy() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    book.wallet(UtxoRemoved { outpoint: outpoint(1) });
-    assert_eq!(book.gap(&[]), Gap::None);
+fn a_utxo_removed_by_a_reorg_is_not_a_discrepancy() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    log.wallet(UtxoRemoved { outpoint: outpoint(1) });
+    assert_eq!(log.gap(&[]), Gap::None);
 }
 
 #[test]
 fn any_deviation_of_a_balance_is_a_discrepancy() {
-    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
-    book.received(8, ETH, 900);
+    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
+    log.received(8, ETH, 900);
     let balance = |chain: u128| OnChainBalance { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
-    let gap = |chain: u128| book.gap(&[balance(chain)]);
+    let gap = |chain: u128| log.gap(&[balance(chain)]);
     assert_eq!(gap(900), Gap::None);
     assert_eq!(gap(901), Gap::More(Amount::new(1)));
     assert_eq!(gap(0), Gap::Less(Amount::new(900)));
-    let recorded = book.recorded();
-    book.received(8, ETH, 100);
-    let gap = book.compare(&recorded, &[balance(900)]).gap();
+    let recorded = log.recorded();
+    log.received(8, ETH, 100);
+    let gap = log.compare(&recorded, &[balance(900)]).gap();
     assert_eq!(gap, Gap::None, "a deposit credited during the scan is not a discrepancy");
 }
 
 #[test]
 fn a_surplus_names_its_address_unless_there_are_several() {
-    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
     let path = AddressPath::deposit(1);
     let client: Address = "rltc1qclient".parse().unwrap();
     let account = Some(ACCOUNT);
-    book.wallet(AddressDerived { address: client.clone(), path, account });
-    book.received(8, ETH, 900);
+    log.wallet(AddressDerived { address: client.clone(), path, account });
+    log.received(8, ETH, 900);
     let at = |address: &Address, chain: u128| OnChainBalance {
         address: address.clone(),
         asset: ETH,
@@ -414,24 +414,24 @@ fn a_surplus_names_its_address_unless_there_are_several() {
         ..utxo(0, chain, 1)
     };
     let own: Address = "rltc1qours".parse().unwrap();
-    let where_is = |own_chain, client_chain| {
+    let surplus_address = |own_chain, client_chain| {
         let holdings = [at(&own, own_chain), at(&client, client_chain)];
-        let DiscrepancyKind::Balance { address, .. } = book.compare(&book.recorded(), &holdings)
+        let DiscrepancyKind::Balance { address, .. } = log.compare(&log.recorded(), &holdings)
         else {
             panic!()
         };
         address
     };
-    assert_eq!(where_is(900, 5), Some(client.clone()));
-    assert_eq!(where_is(890, 5), Some(client.clone()), "a shortfall at another address doesn't matter");
-    assert_eq!(where_is(901, 5), None);
+    assert_eq!(surplus_address(900, 5), Some(client.clone()));
+    assert_eq!(surplus_address(890, 5), Some(client.clone()), "a shortfall at another address doesn't matter");
+    assert_eq!(surplus_address(901, 5), None);
 }
 
 /// A scan looks for an item at the address where the log records it, and at every address of a
 /// client who has an account for it. The wallet's four addresses span several copy batches.
 #[test]
-fn items_are_looked_for_wherever_they_are_expected() {
-    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+fn nft_candidates_cover_recorded_items_and_client_accounts() {
+    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
     let item = |text: &str| text.parse::<Asset>().unwrap();
     let seventh = item("ethereum-dev/bayc#7");
     let eighth = item("ethereum-dev/bayc#8");
@@ -443,36 +443,36 @@ fn items_are_looked_for_wherever_they_are_expected() {
         (AccountId::derive(client, seventh), client, seventh),
         (AccountId::derive(client, item("ethereum/bayc#7")), client, item("ethereum/bayc#7")),
     ] {
-        book.put(Stream::Account(account), AccountEvent::from(Opened { client, asset }));
+        log.put(Stream::Account(account), AccountEvent::from(Opened { client, asset }));
     }
     for (n, account) in [(1, ACCOUNT), (2, of_other), (3, ACCOUNT)] {
         let address = format!("rltc1qclient{n}").parse().unwrap();
         let path = AddressPath::deposit(n);
-        book.wallet(AddressDerived { address, path, account: Some(account) });
+        log.wallet(AddressDerived { address, path, account: Some(account) });
     }
-    book.received(8, eighth, 1);
+    log.received(8, eighth, 1);
     let expected = [
         ("rltc1qclient1", BTreeSet::from([seventh])),
         ("rltc1qclient3", [seventh].into()),
         ("rltc1qours", [seventh, eighth].into()),
     ];
     let expected = expected.map(|(address, items)| (address.parse().unwrap(), items));
-    assert_eq!(book.copied().1, NftCandidates::from(expected));
+    assert_eq!(log.copied().1, NftCandidates::from(expected));
 }
 
 #[test]
-fn each_asset_of_a_wallet_is_compared_by_itself() {
-    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+fn each_asset_of_a_wallet_is_compared_separately() {
+    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
-    book.received(8, ETH, 900);
-    book.received(9, usdc, 50);
+    log.received(8, ETH, 900);
+    log.received(9, usdc, 50);
     let held =
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let other: Asset = "ethereum-dev/dai".parse().unwrap();
     let holdings = [held(ETH, 900), held(other, 7)];
-    let compared = book.compare_all(&book.recorded(), &holdings);
+    let compared = log.compare_all(&log.recorded(), &holdings);
     let gaps: BTreeMap<String, Gap> =
-        compared.iter().map(|what| (what.about().to_string(), what.gap())).collect();
+        compared.iter().map(|result| (result.about().to_string(), result.gap())).collect();
     let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
     assert_eq!((gap(ETH), gap(usdc)), (Gap::None, Gap::Less(Amount::new(50))));
     assert_eq!(gap(other), Gap::More(Amount::new(7)), "it arrived before the policy admitted the token");
@@ -481,22 +481,22 @@ fn each_asset_of_a_wallet_is_compared_by_itself() {
 /// An attacker can mint and send such items at will, so their sum must saturate instead of aborting
 /// the comparison.
 #[test]
-fn too_many_items_of_strangers_are_a_discrepancy_like_others() {
-    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
-    book.received(8, ETH, 900);
+fn an_overflowing_surplus_of_unsolicited_items_saturates() {
+    let mut log = WalletLog::on(Network::ETHEREUM_DEV);
+    log.received(8, ETH, 900);
     let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
     let held =
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let client =
         OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
     let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
-    let compared = book.compare_all(&book.recorded(), &holdings);
+    let compared = log.compare_all(&log.recorded(), &holdings);
     let gaps: Vec<_> = compared.iter().map(DiscrepancyKind::gap).collect();
     assert_eq!(gaps, [Gap::None, Gap::More(Amount::new(u128::MAX))]);
 }
 
 #[test]
-fn a_comparison_says_what_a_wallet_has_of_each_asset() {
+fn on_chain_totals_are_summed_per_wallet_and_asset() {
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
     let held =
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
@@ -509,13 +509,13 @@ fn a_comparison_says_what_a_wallet_has_of_each_asset() {
 
 /// UTXO 1 is spent by our own transaction in the mempool, so only UTXO 2 counts as missing.
 #[tokio::test]
-async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
-    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.utxo(1, 500);
-    book.utxo(2, 70);
-    let recorded = book.recorded();
-    book.signed(1, &outpoint(9));
-    let gap = gap_after_scan(&book, recorded, &[], &outpoint(9)).await;
+async fn a_utxo_that_we_spend_during_the_scan_is_not_a_shortfall() {
+    let mut log = WalletLog::on(Network::LITECOIN_REGTEST);
+    log.utxo(1, 500);
+    log.utxo(2, 70);
+    let recorded = log.recorded();
+    log.signed(1, &outpoint(9));
+    let gap = gap_after_scan(&log, recorded, &[], &outpoint(9)).await;
     assert_eq!(gap, Gap::Less(Amount::new(70)));
 }
 
@@ -524,12 +524,12 @@ async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
 #[test]
 fn a_confirming_deposit_does_not_hide_a_shortfall() {
     let gap_at = |height, on_chain| {
-        let mut book = WalletLog::on(Network::ETHEREUM_DEV);
-        book.received(1, ETH, 50);
+        let mut log = WalletLog::on(Network::ETHEREUM_DEV);
+        log.received(1, ETH, 50);
         let (deposit, mut seen) = seen(ETH);
         seen.block.height = height;
-        book.put(deposit, DepositEvent::from(seen));
-        book.gap(&[OnChainBalance { asset: ETH, outpoint: None, ..utxo(9, on_chain, DEEP) }])
+        log.put(deposit, DepositEvent::from(seen));
+        log.gap(&[OnChainBalance { asset: ETH, outpoint: None, ..utxo(9, on_chain, CONFIRMED) }])
     };
     assert_eq!(gap_at(block().height, 120), Gap::None);
     assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));

@@ -52,7 +52,7 @@ impl EthereumNode {
             self.rpc.request("eth_maxPriorityFeePerGas", json!([])).await?;
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
-        let publishing = ask_oracle(self, l1_fee).await?;
+        let publishing = call_oracle(self, l1_fee).await?;
         let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
         Ok(EthereumTxParams { next_base_fee, priority_fee, gas, other_costs })
     }
@@ -61,12 +61,12 @@ impl EthereumNode {
 /// Returns Optimism's operator fee for this much gas, which receipts omit. Uses the current price,
 /// because few nodes keep historical state and the price rarely changes.
 pub(super) async fn operator_fee(node: &EthereumNode, gas: u64) -> Result<u128, NodeError> {
-    ask_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }).await
+    call_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }).await
 }
 
 /// Calls a fee getter of [`ORACLE`], which exists only on networks like Optimism. Returns 0
 /// elsewhere, where gas is the only cost and the transaction itself caps it.
-async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128, NodeError> {
+async fn call_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128, NodeError> {
     const METHOD: &str = "eth_call";
     if node.chain.network.caps_costs() {
         return Ok(0);
@@ -79,8 +79,8 @@ async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128,
 
 /// Estimates the gas of a transfer to an account without code, by simulating a zero-value one.
 async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
-    const NOBODY: &str = "0x0000000000000000000000000000000000000000";
-    match node.try_call(&json!({ "from": NOBODY, "to": NOBODY, "value": "0x0" })).await? {
+    const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
+    match node.estimate_gas(&json!({ "from": ZERO_ADDRESS, "to": ZERO_ADDRESS, "value": "0x0" })).await? {
         Estimate::Succeeds { gas } => Ok(gas),
         Estimate::Fails { reason } => Err(node.rpc.malformed("eth_estimateGas", &reason)),
     }

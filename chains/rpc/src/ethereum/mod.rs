@@ -304,7 +304,7 @@ impl ChainNode for EthereumNode {
         payment: &'a Payment,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.try_payment(from, payment, tokens))
+        Box::pin(self.simulate_payment(from, payment, tokens))
     }
 
     fn estimate_call<'a>(
@@ -313,7 +313,7 @@ impl ChainNode for EthereumNode {
         intent: &'a Intent,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.try_function(caller, intent, tokens))
+        Box::pin(self.simulate_intent(caller, intent, tokens))
     }
 
     fn tokens_taken<'a>(

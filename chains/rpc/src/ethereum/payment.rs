@@ -20,7 +20,7 @@ const REVERTED: i64 = 3;
 impl EthereumNode {
     /// Simulates a transfer of the native asset or a token. Returns [`Estimate::Fails`] if it would
     /// revert or the sender can't afford it.
-    pub(super) async fn try_payment(
+    pub(super) async fn simulate_payment(
         &self,
         from: &Address,
         payment: &Payment,
@@ -28,7 +28,7 @@ impl EthereumNode {
     ) -> Result<Estimate, NodeError> {
         if payment.asset.is_native() {
             let wei = U128::from(payment.amount.units());
-            return self.try_call(&json!({ "from": from, "to": payment.to, "value": wei })).await;
+            return self.estimate_gas(&json!({ "from": from, "to": payment.to, "value": wei })).await;
         }
         let Some(token) = tokens.get(payment.asset) else {
             let reason = format!("the policy has no token {}", payment.asset);
@@ -39,7 +39,7 @@ impl EthereumNode {
             Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
         };
         let call = json!({ "from": from, "to": contract, "data": Bytes::from(data) });
-        let tried = self.try_call(&call).await?;
+        let tried = self.estimate_gas(&call).await?;
         if matches!(tried, Estimate::Succeeds { .. }) && self.returns_false(&call).await? {
             let reason = "the token's contract returns `false`, so nothing moves";
             return Ok(Estimate::Fails { reason: reason.to_owned() });
@@ -48,7 +48,7 @@ impl EthereumNode {
     }
 
     /// Simulates the contract call that `intent` describes.
-    pub(super) async fn try_function(
+    pub(super) async fn simulate_intent(
         &self,
         caller: &Address,
         intent: &Intent,
@@ -60,7 +60,7 @@ impl EthereumNode {
         };
         let wei = U128::from(call.wei);
         let data = Bytes::from(call.data);
-        self.try_call(
+        self.estimate_gas(
             &json!({ "from": caller, "to": intent.destination, "value": wei, "data": data }),
         )
         .await
@@ -74,7 +74,7 @@ impl EthereumNode {
     }
 
     /// Calls `eth_estimateGas`, and maps execution errors to [`Estimate::Fails`].
-    pub(super) async fn try_call(&self, transaction: &Value) -> Result<Estimate, NodeError> {
+    pub(super) async fn estimate_gas(&self, transaction: &Value) -> Result<Estimate, NodeError> {
         match self.rpc.request("eth_estimateGas", json!([transaction, "latest"])).await {
             Ok(Quantity(gas)) => Ok(Estimate::Succeeds { gas }),
             Err(NodeError::Rejected { code, message, .. }) if is_call_error(code, &message) => {

@@ -15,17 +15,17 @@ const INVALID_PARAMS: i64 = -32602;
 /// geth, reth, Nethermind, Besu and anvil, because the codes are too coarse.
 pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if code == INVALID_PARAMS {
-        return Some(Verdict::No(RejectionReason::Invalid));
+        return Some(Verdict::Rejected(RejectionReason::Invalid));
     }
     let message = message.to_lowercase();
-    let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    if says(&["already known", "already imported", "alreadyknown", "known transaction"]) {
+    let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    if mentions(&["already known", "already imported", "alreadyknown", "known transaction"]) {
         return Some(Verdict::Known);
     }
-    if says(&["nonce too low", "oldnonce", "nonce is too low"]) {
-        return Some(Verdict::No(RejectionReason::Superseded));
+    if mentions(&["nonce too low", "oldnonce", "nonce is too low"]) {
+        return Some(Verdict::Rejected(RejectionReason::Superseded));
     }
-    if says(&[
+    if mentions(&[
         "underpriced",
         "max fee per gas less than block base fee",
         "fee cap less than block base fee",
@@ -36,13 +36,13 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         // that cost has risen.
         "intrinsic gas",
     ]) {
-        return Some(Verdict::No(RejectionReason::FeeTooLow));
+        return Some(Verdict::Rejected(RejectionReason::FeeTooLow));
     }
-    if says(&["insufficient funds", "insufficientfunds", "upfront cost exceeds"]) {
-        return Some(Verdict::No(RejectionReason::InsufficientFunds));
+    if mentions(&["insufficient funds", "insufficientfunds", "upfront cost exceeds"]) {
+        return Some(Verdict::Rejected(RejectionReason::InsufficientFunds));
     }
     // geth also uses -32000 for internal errors, so match only messages about the transaction.
-    let about_the_bytes = says(&[
+    let is_invalid_transaction = mentions(&[
         "invalid sender",
         "invalid chain",
         "invalid signature",
@@ -52,8 +52,8 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         "not supported",
     ]);
     match code {
-        TRANSACTION_REJECTED => Some(Verdict::No(RejectionReason::Invalid)),
-        SERVER_ERROR if about_the_bytes => Some(Verdict::No(RejectionReason::Invalid)),
+        TRANSACTION_REJECTED => Some(Verdict::Rejected(RejectionReason::Invalid)),
+        SERVER_ERROR if is_invalid_transaction => Some(Verdict::Rejected(RejectionReason::Invalid)),
         _ => None,
     }
 }
@@ -68,17 +68,17 @@ mod tests {
         for (code, message, expected) in [
             (-32000, "already known", Some(Verdict::Known)),
             (-32003, "transaction already imported", Some(Verdict::Known)),
-            (-32000, "nonce too low: next nonce 5, tx nonce 4", Some(Verdict::No(Superseded))),
-            (-32010, "OldNonce, Current nonce: 1", Some(Verdict::No(Superseded))),
-            (-32000, "replacement transaction underpriced", Some(Verdict::No(FeeTooLow))),
+            (-32000, "nonce too low: next nonce 5, tx nonce 4", Some(Verdict::Rejected(Superseded))),
+            (-32010, "OldNonce, Current nonce: 1", Some(Verdict::Rejected(Superseded))),
+            (-32000, "replacement transaction underpriced", Some(Verdict::Rejected(FeeTooLow))),
             (
                 -32000,
                 "insufficient funds for gas * price + value",
-                Some(Verdict::No(InsufficientFunds)),
+                Some(Verdict::Rejected(InsufficientFunds)),
             ),
-            (-32000, "intrinsic gas too low", Some(Verdict::No(FeeTooLow))),
-            (-32003, "whatever else", Some(Verdict::No(Invalid))),
-            (-32602, "Failed to decode transaction", Some(Verdict::No(Invalid))),
+            (-32000, "intrinsic gas too low", Some(Verdict::Rejected(FeeTooLow))),
+            (-32003, "whatever else", Some(Verdict::Rejected(Invalid))),
+            (-32602, "Failed to decode transaction", Some(Verdict::Rejected(Invalid))),
             (-32000, "header not found", None),
             (-32603, "internal error", None),
         ] {

@@ -10,7 +10,7 @@ use crate::{
     abi::{IERC20, IERC721, IERC1155, IRebasing, parse_topics},
     collector::PaymentCollector,
     hash::Hash,
-    moved::{HAS_SHARES, has_moved, units},
+    moved::{REBASING_TOKEN, has_moved, units},
 };
 use alloy_primitives::{Address as EvmAddress, B256, Bytes, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
@@ -189,7 +189,7 @@ pub(super) async fn why_unsupported(
             // A contract with a fallback function, such as WETH, returns nothing. OETH returns two
             // words.
             Ok(response) if response.len() >= "0x".len() + 64 => {
-                return Ok(Some(HAS_SHARES));
+                return Ok(Some(REBASING_TOKEN));
             }
             Ok(_) => {}
             Err(NodeError::Rejected { code, message, .. })

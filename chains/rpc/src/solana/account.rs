@@ -111,7 +111,7 @@ impl Account {
     /// Returns whether a transfer fee could apply during the lifetime of a transaction planned at
     /// `slot`. A mint stores its older and newer fee, each as a starting epoch, a maximum and a
     /// rate.
-    fn charges(&self, slot: u64) -> bool {
+    fn charges_transfer_fee(&self, slot: u64) -> bool {
         let epoch = |slot: u64| slot.checked_div(SLOTS_IN_EPOCH).unwrap_or_default();
         self.extensions().into_iter().filter(|(kind, _)| *kind == TRANSFER_FEE).any(|(_, data)| {
             let older = !is_zero(data, 80..88) && !is_zero(data, 88..90);
@@ -152,14 +152,14 @@ impl SolanaNode {
 
     /// Returns whether an account is owned by a program other than the System Program, and so isn't
     /// controlled by its key.
-    pub(super) async fn is_of_program(&self, address: &Address) -> Result<bool, NodeError> {
+    pub(super) async fn is_program_owned(&self, address: &Address) -> Result<bool, NodeError> {
         let account = self.account(address).await?;
         Ok(account.is_some_and(|account| !is(&account.owner, &program::SYSTEM)))
     }
 
     /// Checks a payment for conditions under which the payee would receive nothing, or less than
     /// was approved.
-    pub(super) async fn try_payment(
+    pub(super) async fn simulate_payment(
         &self,
         from: &Address,
         payment: &Payment,
@@ -176,8 +176,8 @@ impl SolanaNode {
         if let Some(token) = tokens.get(payment.asset) {
             let (slot, mint) = self.accounts(std::slice::from_ref(token.id.contract())).await?;
             let mint = mint.into_iter().next().flatten();
-            let charges = mint.as_ref().is_some_and(|mint| mint.charges(slot));
-            let why = charges.then_some("its issuer keeps a part of each payment now");
+            let charges_transfer_fee = mint.as_ref().is_some_and(|mint| mint.charges_transfer_fee(slot));
+            let why = charges_transfer_fee.then_some("its issuer keeps a part of each payment now");
             if let Some(why) = why.or_else(|| why_unsupported(mint.as_ref())) {
                 return Ok(Estimate::Fails { reason: format!("the token isn't supported: {why}") });
             }
@@ -324,7 +324,7 @@ mod tests {
             (SCALED_AMOUNT, data(56, 32, &unscaled)),
         ];
         assert_eq!(mint(&harmless).unsupported(), None);
-        assert!(!mint(&harmless).charges(0));
+        assert!(!mint(&harmless).charges_transfer_fee(0));
         for harmful in [
             (NON_TRANSFERABLE, vec![]),
             (INTEREST, data(52, 50, &[1])),
@@ -355,7 +355,7 @@ mod tests {
             (100, 0, begins - 1, true),
             (100, 0, begins, false),
         ] {
-            assert_eq!(mint(older, newer).charges(slot), expected, "{older} {newer} {slot}");
+            assert_eq!(mint(older, newer).charges_transfer_fee(slot), expected, "{older} {newer} {slot}");
         }
     }
 }

@@ -201,7 +201,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
         let amount = transaction.meta.received_of_token(after);
         let Some(owner) = after.owner.as_ref().filter(|_| !amount.is_zero()) else { continue };
         if !(payments.is_ours)(owner)
-            || !is_main_account(payments.network, transaction, after, owner)
+            || !is_associated_token_account(payments.network, transaction, after, owner)
         {
             continue;
         }
@@ -216,7 +216,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
 }
 
 /// Returns whether a token account is its owner's associated token account.
-fn is_main_account(
+fn is_associated_token_account(
     network: Network,
     transaction: &Transaction,
     balance: &TokenBalance,

@@ -251,7 +251,7 @@ impl ChainNode for SolanaNode {
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
-        Box::pin(self.is_of_program(account))
+        Box::pin(self.is_program_owned(account))
     }
 
     fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
@@ -264,7 +264,7 @@ impl ChainNode for SolanaNode {
         payment: &'a Payment,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.try_payment(from, payment, tokens))
+        Box::pin(self.simulate_payment(from, payment, tokens))
     }
 
     fn simulate<'a>(&'a self, unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {

@@ -27,29 +27,29 @@ const NO_TRANSACTION: [i64; 2] = [-32_003, -32_602];
 /// code.
 fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if NO_TRANSACTION.contains(&code) {
-        return Some(Verdict::No(RejectionReason::Invalid));
+        return Some(Verdict::Rejected(RejectionReason::Invalid));
     }
     if code != SIMULATION_FAILED {
         return None;
     }
     let message = message.to_lowercase();
-    let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    let mentions = |words: &[&str]| words.iter().any(|words| message.contains(words));
     // Error 0x1 is insufficient funds. Match the whole word, because 0x11 is a frozen account.
     let mut words = message.split(|letter: char| !letter.is_alphanumeric());
     let has_code_1 = words.any(|word| word == "0x1");
-    Some(if says(&["already been processed"]) {
+    Some(if mentions(&["already been processed"]) {
         Verdict::Known
-    } else if says(&["blockhash not found"]) {
+    } else if mentions(&["blockhash not found"]) {
         // The blockhash has expired, or the node is behind. `send` determines which.
-        Verdict::No(RejectionReason::Expired)
-    } else if says(&["instruction 3: custom program error: 0x0"]) {
+        Verdict::Rejected(RejectionReason::Expired)
+    } else if mentions(&["instruction 3: custom program error: 0x0"]) {
         // Instruction 3 creates the transfer's receipt. It already exists, so another attempt has
         // paid.
-        Verdict::No(RejectionReason::Superseded)
-    } else if says(&["insufficient", "no record of a prior credit"]) || has_code_1 {
-        Verdict::No(RejectionReason::InsufficientFunds)
+        Verdict::Rejected(RejectionReason::Superseded)
+    } else if mentions(&["insufficient", "no record of a prior credit"]) || has_code_1 {
+        Verdict::Rejected(RejectionReason::InsufficientFunds)
     } else {
-        Verdict::No(RejectionReason::Invalid)
+        Verdict::Rejected(RejectionReason::Invalid)
     })
 }
 
@@ -100,7 +100,7 @@ impl SolanaNode {
             Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, verdict)?,
         };
-        if submission.is_rejected_as(RejectionReason::Expired) && self.is_valid(signed).await? {
+        if submission.is_rejected_as(RejectionReason::Expired) && self.has_valid_blockhash(signed).await? {
             return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
         }
         Ok(submission)
@@ -108,7 +108,7 @@ impl SolanaNode {
 
     /// Returns whether the transaction's blockhash is known to be still valid. The endpoint may be
     /// a load balancer in front of several nodes, some of which lag.
-    async fn is_valid(&self, signed: &SignedTx) -> Result<bool, NodeError> {
+    async fn has_valid_blockhash(&self, signed: &SignedTx) -> Result<bool, NodeError> {
         let blockhash = blockhash(signed.raw.as_slice());
         let last = {
             let blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -134,28 +134,28 @@ mod tests {
             (
                 -32_002,
                 failed("Blockhash not found"),
-                Some(Verdict::No(crate::RejectionReason::Expired)),
+                Some(Verdict::Rejected(crate::RejectionReason::Expired)),
             ),
             (-32_002, failed("This transaction has already been processed"), Some(Verdict::Known)),
             (
                 -32_002,
                 failed("Error processing Instruction 3: custom program error: 0x0"),
-                Some(Verdict::No(Superseded)),
+                Some(Verdict::Rejected(Superseded)),
             ),
             (
                 -32_002,
                 failed("Error processing Instruction 4: custom program error: 0x1"),
-                Some(Verdict::No(InsufficientFunds)),
+                Some(Verdict::Rejected(InsufficientFunds)),
             ),
             (
                 -32_002,
                 failed("Error processing Instruction 5: custom program error: 0x11"),
-                Some(Verdict::No(Invalid)),
+                Some(Verdict::Rejected(Invalid)),
             ),
             (
                 -32_003,
                 "Transaction signature verification failure".to_owned(),
-                Some(Verdict::No(Invalid)),
+                Some(Verdict::Rejected(Invalid)),
             ),
             (-32_601, "Method not found".to_owned(), None),
             (-32_603, "Internal error".to_owned(), None),

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
-    starknet::{Word, contract, felt, keccak, parse, trial},
+    starknet::{Word, contract, felt, keccak, parse, simulation_request},
 };
 use strongroom_domain::{Address, Amount, Tokens, deposit::BlockRef};
 
@@ -63,7 +63,7 @@ impl StarknetNode {
 
     /// Simulates a payment and returns its L2 gas. An undeployed account can't be simulated, so it
     /// gets `gas: 0`, which selects the default limits.
-    pub(super) async fn try_payment(
+    pub(super) async fn simulate_payment(
         &self,
         from: &Address,
         payment: &Payment,
@@ -73,7 +73,7 @@ impl StarknetNode {
         let Some(nonce) = self.nonce(&self.word(from)?, &json!("latest")).await? else {
             return Ok(Estimate::Succeeds { gas: 0 });
         };
-        let Some(transaction) = trial(from, payment, tokens, nonce) else {
+        let Some(transaction) = simulation_request(from, payment, tokens, nonce) else {
             let reason = format!("the policy has no token {}", payment.asset);
             return Ok(Estimate::Fails { reason });
         };

@@ -209,11 +209,11 @@ impl StarknetNode {
             let method = "starknet_getTransactionStatus";
             let response: Option<Value> =
                 self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
-            let waits = response.is_some_and(|response| {
+            let is_pending = response.is_some_and(|response| {
                 response.get("finality_status").is_none_or(|status| status != "REJECTED")
             });
             let status =
-                if waits { TransactionStatus::InMempool } else { TransactionStatus::Unknown };
+                if is_pending { TransactionStatus::InMempool } else { TransactionStatus::Unknown };
             return Ok(status);
         };
         let (Some(height), Some(block)) = (receipt.block_number, receipt.block_hash) else {
@@ -252,11 +252,11 @@ impl StarknetNode {
         let block: WholeBlock =
             self.rpc.request(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
         let is_first = |candidate: &&WithReceipt| {
-            let has_number_0 =
+            let has_nonce_0 =
                 candidate.transaction.get("nonce").is_some_and(|nonce| nonce == "0x0");
             let sender = candidate.transaction.get("sender_address");
             let is_sender = sender.is_some_and(|sender| *sender == felt(&account.0));
-            has_number_0 && (is_sender || candidate.receipt.contract_address == Some(account))
+            has_nonce_0 && (is_sender || candidate.receipt.contract_address == Some(account))
         };
         let first_transaction = block.transactions.iter().find(is_first);
         let first_transaction =

@@ -102,7 +102,7 @@ impl ChainNode for StarknetNode {
         payment: &'a Payment,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.try_payment(from, payment, tokens))
+        Box::pin(self.simulate_payment(from, payment, tokens))
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {

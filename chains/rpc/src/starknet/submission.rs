@@ -27,12 +27,12 @@ const fn verdict(code: i64) -> Option<Verdict> {
     Some(match code {
         59 => Verdict::Known,
         // Invalid nonce: another transaction has used it.
-        52 => Verdict::No(RejectionReason::Superseded),
+        52 => Verdict::Rejected(RejectionReason::Superseded),
         // The gas limit or price is too low, or a replacement offers less than 10% more.
-        53 | 64 | 65 => Verdict::No(RejectionReason::FeeTooLow),
-        54 => Verdict::No(RejectionReason::InsufficientFunds),
+        53 | 64 | 65 => Verdict::Rejected(RejectionReason::FeeTooLow),
+        54 => Verdict::Rejected(RejectionReason::InsufficientFunds),
         // Signature validation failed, the sender is not an account, or the version is unsupported.
-        55 | 58 | 61 => Verdict::No(RejectionReason::Invalid),
+        55 | 58 | 61 => Verdict::Rejected(RejectionReason::Invalid),
         _ => return None,
     })
 }
@@ -110,11 +110,11 @@ mod tests {
     fn an_unknown_refusal_stays_an_error() {
         for (code, expected) in [
             (59, Some(Verdict::Known)),
-            (52, Some(Verdict::No(Superseded))),
-            (53, Some(Verdict::No(FeeTooLow))),
-            (64, Some(Verdict::No(FeeTooLow))),
-            (54, Some(Verdict::No(InsufficientFunds))),
-            (55, Some(Verdict::No(Invalid))),
+            (52, Some(Verdict::Rejected(Superseded))),
+            (53, Some(Verdict::Rejected(FeeTooLow))),
+            (64, Some(Verdict::Rejected(FeeTooLow))),
+            (54, Some(Verdict::Rejected(InsufficientFunds))),
+            (55, Some(Verdict::Rejected(Invalid))),
             (63, None),
             (-32603, None),
         ] {

@@ -44,7 +44,7 @@ const LIMIT_EXCEEDED: i64 = -32005;
 
 /// A JSON-RPC 1.0 or 2.0 error object.
 #[derive(Debug, Deserialize)]
-struct Fault {
+struct RpcErrorObject {
     code: i64,
     message: String,
 }
@@ -53,7 +53,7 @@ struct Fault {
 struct Reply {
     id: Value,
     result: Option<Box<RawValue>>,
-    error: Option<Fault>,
+    error: Option<RpcErrorObject>,
 }
 
 /// How calls are encoded as HTTP requests.
@@ -356,12 +356,12 @@ impl Transport {
         &self,
         method: &str,
         id: &Txid,
-        meant: &SignedTx,
+        submitted: &SignedTx,
     ) -> Result<BroadcastOutcome, NodeError> {
-        if *id == meant.id {
+        if *id == submitted.id {
             return Ok(BroadcastOutcome::Accepted);
         }
-        let reason = format!("it reports transaction ID {id}; expected {}", meant.id);
+        let reason = format!("it reports transaction ID {id}; expected {}", submitted.id);
         Err(self.malformed(method, &reason))
     }
 

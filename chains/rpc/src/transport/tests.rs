@@ -56,16 +56,16 @@ fn http(status: &str, body: &str) -> String {
 
 /// Whether the transport may retry a request.
 #[derive(Clone, Copy)]
-enum Repeat {
+enum Retry {
     Idempotent,
     Never,
 }
 
 /// Sends a dummy request with the given retry policy.
-async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> {
+async fn call(transport: &Transport, repeat: Retry) -> Result<Value, NodeError> {
     match repeat {
-        Repeat::Idempotent => transport.request("method", json!([])).await,
-        Repeat::Never => transport.request_once("method", json!([]), None).await,
+        Retry::Idempotent => transport.request("method", json!([])).await,
+        Retry::Never => transport.request_once("method", json!([]), None).await,
     }
 }
 
@@ -73,25 +73,25 @@ async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> 
 async fn a_response_is_accepted_with_every_http_status() {
     for status in ["200 OK", "500 Internal Server Error"] {
         let (transport, _) = serve(http(status, r#"{"id":1,"result":[1],"error":null}"#)).await;
-        assert_eq!(ask(&transport, Repeat::Idempotent).await, Ok(json!([1])));
+        assert_eq!(call(&transport, Retry::Idempotent).await, Ok(json!([1])));
     }
     let (transport, _) = serve(http("200 OK", r#"{"id":1,"result":null}"#)).await;
-    assert_eq!(ask(&transport, Repeat::Idempotent).await, Ok(Value::Null));
+    assert_eq!(call(&transport, Retry::Idempotent).await, Ok(Value::Null));
 }
 
 #[tokio::test]
-async fn a_refusal_is_shortened_and_not_repeated() {
-    let words = "x".repeat(1_000);
-    let body = format!(r#"{{"id":1,"result":-1,"error":{{"code":-26,"message":"{words}"}}}}"#);
+async fn an_rpc_error_is_truncated_and_not_retried() {
+    let long_message = "x".repeat(1_000);
+    let body = format!(r#"{{"id":1,"result":-1,"error":{{"code":-26,"message":"{long_message}"}}}}"#);
     let (transport, request_count) = serve(http("500 Internal Server Error", &body)).await;
-    let refusal = ask(&transport, Repeat::Idempotent).await.unwrap_err();
+    let refusal = call(&transport, Retry::Idempotent).await.unwrap_err();
     let NodeError::Rejected { code, message, .. } = refusal else { panic!("{refusal:?}") };
     assert_eq!((code, message.len()), (-26, 300));
     assert_eq!(request_count.load(Ordering::SeqCst), 1);
 }
 
 #[tokio::test]
-async fn only_repeatable_calls_are_retried_after_an_outage() {
+async fn only_idempotent_calls_are_retried_after_an_outage() {
     let warming_up = r#"{"id":1,"result":null,"error":{"code":-28,"message":"Loading"}}"#;
     for response in [
         http("503 Service Unavailable", "Work queue depth exceeded"),
@@ -101,9 +101,9 @@ async fn only_repeatable_calls_are_retried_after_an_outage() {
         String::new(),
         "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{".to_owned(),
     ] {
-        for (repeat, attempts) in [(Repeat::Idempotent, 3), (Repeat::Never, 1)] {
+        for (repeat, attempts) in [(Retry::Idempotent, 3), (Retry::Never, 1)] {
             let (transport, request_count) = serve(response.clone()).await;
-            let error = ask(&transport, repeat).await.unwrap_err();
+            let error = call(&transport, repeat).await.unwrap_err();
             assert!(error.is_unavailable(), "{error:?} after {response:?}");
             assert_eq!(request_count.load(Ordering::SeqCst), attempts, "{response:?}");
         }
@@ -113,20 +113,20 @@ async fn only_repeatable_calls_are_retried_after_an_outage() {
 #[tokio::test]
 async fn a_node_that_never_responds_is_unavailable() {
     let (transport, _) = serve(None).await;
-    assert!(ask(&transport, Repeat::Never).await.unwrap_err().is_unavailable());
+    assert!(call(&transport, Retry::Never).await.unwrap_err().is_unavailable());
 }
 
 #[tokio::test]
 async fn refused_credentials_count_as_unavailable() {
     for status in ["401 Unauthorized", "403 Forbidden"] {
         let (transport, _) = serve(http(status, "")).await;
-        let error = ask(&transport, Repeat::Never).await.unwrap_err();
+        let error = call(&transport, Retry::Never).await.unwrap_err();
         assert!(error.is_unavailable() && error.to_string().contains("credentials"), "{error}");
     }
 }
 
 #[tokio::test]
-async fn an_invalid_response_is_an_error_and_not_repeated() {
+async fn a_malformed_response_is_an_error_and_not_retried() {
     for response in [
         http("200 OK", "<html>"),
         http("200 OK", r#"{"id":2,"result":1}"#),
@@ -137,7 +137,7 @@ async fn an_invalid_response_is_an_error_and_not_repeated() {
         http("200 OK", &format!(r#"{{"id":1,"result":{}1{}}}"#, "[".repeat(200), "]".repeat(200))),
     ] {
         let (transport, request_count) = serve(response.clone()).await;
-        let error = ask(&transport, Repeat::Idempotent).await.unwrap_err();
+        let error = call(&transport, Retry::Idempotent).await.unwrap_err();
         assert!(matches!(error, NodeError::Malformed { .. }), "{error:?} after {response:?}");
         assert_eq!(request_count.load(Ordering::SeqCst), 1, "{response:?}");
     }
@@ -147,7 +147,7 @@ async fn an_invalid_response_is_an_error_and_not_repeated() {
 async fn reading_stops_at_the_size_limit() {
     let body = format!(r#"{{"id":1,"result":"{}"}}"#, "x".repeat(BODY_LIMIT));
     let (transport, _) = serve(http("200 OK", &body)).await;
-    let error = ask(&transport, Repeat::Never).await.unwrap_err();
+    let error = call(&transport, Retry::Never).await.unwrap_err();
     let NodeError::Malformed { reason, .. } = error else { panic!("{error:?}") };
     assert!(reason.contains("64 MiB"), "{reason}");
 }

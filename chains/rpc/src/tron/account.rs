@@ -6,7 +6,7 @@ use super::TronNode;
 use crate::{
     NodeError, ScanScope,
     abi::{IERC20, IRebasing},
-    moved::{HAS_SHARES, units},
+    moved::{REBASING_TOKEN, units},
     port::OnChainBalances,
 };
 use alloy_primitives::{Address as EvmAddress, U256};
@@ -73,24 +73,24 @@ impl TronNode {
             "owner_address": from, "contract_address": token, "function_selector": Call::SIGNATURE,
             "parameter": hex::encode(arguments), "visible": true,
         });
-        self.ask(SIMULATE, request).await
+        self.query(SIMULATE, request).await
     }
 
     /// Detects a rebasing token such as stUSDT by its `sharesOf` getter, and returns the reason for
     /// rejecting it.
-    pub(super) async fn has_shares(
+    pub(super) async fn detect_rebasing(
         &self,
         token: &Address,
     ) -> Result<Option<&'static str>, NodeError> {
         let call = IRebasing::sharesOfCall { owner: self.account(token)? };
         let Simulated { result, constant_result, .. } = self.simulate(token, token, call).await?;
         let is_number = constant_result.first().is_some_and(|digits| digits.len() == 64);
-        Ok((is_number && result.message.is_none()).then_some(HAS_SHARES))
+        Ok((is_number && result.message.is_none()).then_some(REBASING_TOKEN))
     }
 
     /// Simulates a token payment and returns its energy. For TRX, only checks that the payee isn't
     /// a contract, because nodes reject such transfers.
-    pub(super) async fn try_payment(
+    pub(super) async fn simulate_payment(
         &self,
         from: &Address,
         payment: &Payment,
@@ -127,7 +127,7 @@ impl TronNode {
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let request = json!({ "address": address, "visible": true });
-            let native: NativeBalance = self.ask("walletsolidity/getaccount", request).await?;
+            let native: NativeBalance = self.query("walletsolidity/getaccount", request).await?;
             let native = Amount::new(native.balance.into());
             holdings.add(address, self.network.native_asset(), Some(native));
             for (asset, token) in tokens.on(self.network) {

@@ -151,7 +151,7 @@ impl Log {
 impl TronNode {
     /// Returns the last final block, without its transactions.
     pub(super) async fn last_block(&self) -> Result<Response, NodeError> {
-        self.ask(HEADER, json!({ "detail": false })).await
+        self.query(HEADER, json!({ "detail": false })).await
     }
 
     /// Returns a block's height and hash, or `None` if it isn't final. Requests only the header, so it also works for
@@ -174,7 +174,7 @@ impl TronNode {
         method: &str,
         params: Value,
     ) -> Result<Option<T>, NodeError> {
-        let response: Value = self.ask(method, params).await?;
+        let response: Value = self.query(method, params).await?;
         if response.as_object().is_some_and(serde_json::Map::is_empty) {
             return Ok(None);
         }
@@ -190,7 +190,7 @@ impl TronNode {
         }
         let request = json!({ "num": height });
         let outcomes: Vec<Outcome> =
-            self.ask("walletsolidity/gettransactioninfobyblocknum", request).await?;
+            self.query("walletsolidity/gettransactioninfobyblocknum", request).await?;
         // A node that keeps no history, or is behind, returns an empty list.
         if outcomes.len() == count {
             Ok(outcomes)
@@ -252,7 +252,7 @@ impl TronNode {
     async fn has_paid(&self, outcome: &Outcome) -> Result<bool, NodeError> {
         const METHOD: &str = "walletsolidity/gettransactionbyid";
         let Hash(id) = &outcome.id;
-        let response: Value = self.ask(METHOD, json!({ "value": id })).await?;
+        let response: Value = self.query(METHOD, json!({ "value": id })).await?;
         let unsigned = response.get("raw_data_hex").and_then(Value::as_str).map(hex::decode);
         let Some(Ok(unsigned)) = unsigned else {
             return Err(self.rpc.malformed(METHOD, "it has no raw_data_hex"));

@@ -60,7 +60,7 @@ impl TronNode {
     }
 
     /// Calls an idempotent method. Tron reports errors with HTTP 200 and an `Error` field.
-    async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
+    async fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
         let response: Value = self.rpc.request(method, params).await?;
         if let Some(error) = response.get("Error") {
             return Err(self.rpc.unavailable(format!("it can't respond to {method}: {error}")));
@@ -98,7 +98,7 @@ impl ChainNode for TronNode {
     fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let last = self.last_block().await?;
-            let parameters: Parameters = self.ask("wallet/getchainparameters", json!({})).await?;
+            let parameters: Parameters = self.query("wallet/getchainparameters", json!({})).await?;
             let price =
                 parameters.chain_parameter.iter().find(|parameter| parameter.key == "getEnergyFee");
             let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
@@ -115,7 +115,7 @@ impl ChainNode for TronNode {
     }
 
     fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
-        Box::pin(self.has_shares(token.id.contract()))
+        Box::pin(self.detect_rebasing(token.id.contract()))
     }
 
     fn estimate<'a>(
@@ -124,7 +124,7 @@ impl ChainNode for TronNode {
         payment: &'a Payment,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Estimate> {
-        Box::pin(self.try_payment(from, payment, tokens))
+        Box::pin(self.simulate_payment(from, payment, tokens))
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {

@@ -30,17 +30,17 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
     Some(match code {
         "DUP_TRANSACTION_ERROR" => Verdict::Known,
         // It has expired, or the node doesn't know its reference block. `send` determines which.
-        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::No(RejectionReason::Expired),
-        "BANDWITH_ERROR" => Verdict::No(RejectionReason::InsufficientFunds),
+        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::Rejected(RejectionReason::Expired),
+        "BANDWITH_ERROR" => Verdict::Rejected(RejectionReason::InsufficientFunds),
         "CONTRACT_VALIDATE_ERROR"
             if message.contains("not sufficient") || message.contains("no OwnerAccount") =>
         {
-            Verdict::No(RejectionReason::InsufficientFunds)
+            Verdict::Rejected(RejectionReason::InsufficientFunds)
         }
         "SIGERROR"
         | "CONTRACT_VALIDATE_ERROR"
         | "CONTRACT_EXE_ERROR"
-        | "TOO_BIG_TRANSACTION_ERROR" => Verdict::No(RejectionReason::Invalid),
+        | "TOO_BIG_TRANSACTION_ERROR" => Verdict::Rejected(RejectionReason::Invalid),
         // For example, the node is busy or has no peers.
         _ => return None,
     })
@@ -86,16 +86,16 @@ mod tests {
             (
                 "TRANSACTION_EXPIRATION_ERROR",
                 "Transaction expired",
-                Some(Verdict::No(crate::RejectionReason::Expired)),
+                Some(Verdict::Rejected(crate::RejectionReason::Expired)),
             ),
             (
                 "TAPOS_ERROR",
                 "Tapos check error.",
-                Some(Verdict::No(crate::RejectionReason::Expired)),
+                Some(Verdict::Rejected(crate::RejectionReason::Expired)),
             ),
-            ("CONTRACT_VALIDATE_ERROR", poor, Some(Verdict::No(InsufficientFunds))),
-            ("CONTRACT_VALIDATE_ERROR", "Invalid toAddress!", Some(Verdict::No(Invalid))),
-            ("SIGERROR", "Validate signature error", Some(Verdict::No(Invalid))),
+            ("CONTRACT_VALIDATE_ERROR", poor, Some(Verdict::Rejected(InsufficientFunds))),
+            ("CONTRACT_VALIDATE_ERROR", "Invalid toAddress!", Some(Verdict::Rejected(Invalid))),
+            ("SIGERROR", "Validate signature error", Some(Verdict::Rejected(Invalid))),
             ("SERVER_BUSY", "Server busy.", None),
             ("BLOCK_UNSOLIDIFIED", "Block unsolidified.", None),
             ("OTHER_ERROR", "Error: null", None),

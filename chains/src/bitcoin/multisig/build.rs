@@ -105,7 +105,7 @@ fn previous_transaction(
     let refuse = || BuildError::NoPrevious { utxo: utxo.outpoint.clone() };
     let raw = previous(&utxo.outpoint).ok_or_else(refuse)?;
     let parsed = encode::deserialize(raw.as_slice());
-    let parsed = parsed.or_else(|_| encode::deserialize(&without_extension(raw.as_slice())));
+    let parsed = parsed.or_else(|_| encode::deserialize(&strip_mweb_fields(raw.as_slice())));
     let mut transaction: Transaction = parsed.map_err(|_| refuse())?;
     let expected = outpoint::to_bitcoin(&utxo.outpoint).ok_or_else(refuse)?;
     if transaction.compute_txid() != expected.txid {
@@ -121,7 +121,7 @@ fn previous_transaction(
 /// Strips the MWEB flag (LIP 2) and the empty field after the outputs, which Litecoin nodes add to
 /// a transaction that pays out of the extension block. Neither is part of the txid. Other
 /// transactions are returned unchanged.
-fn without_extension(raw: &[u8]) -> Vec<u8> {
+fn strip_mweb_fields(raw: &[u8]) -> Vec<u8> {
     // The version is followed by the marker 0 and the flag, which is 8 for MWEB and 1 for segwit.
     if let Some((version, [0, 8, rest @ ..])) = raw.split_first_chunk::<4>()
         && let Some(([inner @ .., 0], lock_time)) = rest.split_last_chunk::<4>()

@@ -53,7 +53,7 @@ fn addresses_match_the_specification() {
 }
 
 #[test]
-fn the_error_for_bitcoins_spelling_contains_the_right_one() {
+fn a_legacy_address_is_refused_with_its_cashaddr_form() {
     for (old, right) in [
         (
             "1BpEi6DfDAUFd7GtittLSdBeYJvcoaVggu",
@@ -113,7 +113,7 @@ fn a_segwit_destination_has_no_address() {
 /// The vector file has a transaction and the outputs that it spends. The unlocking script of input
 /// 1 pushes the expected sighash preimage, one more item, and the covered script.
 #[test]
-fn signed_hashes_match_those_of_libauth() {
+fn the_sighash_preimage_matches_libauth() {
     let lines = include_str!("../../../tests/vectors/bitcoin-cash-signing.txt").lines();
     let lines: Vec<Vec<u8>> = lines.map(|line| hex::decode(line).unwrap()).collect();
     let transaction: Transaction = deserialize(&lines[0]).unwrap();
@@ -136,7 +136,7 @@ fn signed_hashes_match_those_of_libauth() {
 struct Vectors {
     payments: Vec<PaymentVector>,
     /// The first payment, signed with kinds of signatures that we don't produce.
-    others: Vec<Other>,
+    others: Vec<RefusedVector>,
 }
 
 /// A payment, with the sighashes, signatures and signed transaction that libauth produced for it.
@@ -164,7 +164,7 @@ struct CoinVector {
 
 /// A signed transaction that must be refused, and a description of it.
 #[derive(Deserialize)]
-struct Other {
+struct RefusedVector {
     what: String,
     raw: String,
 }
@@ -211,7 +211,7 @@ fn payments_match_those_of_libauth() {
         assert_eq!(unsigned.check_signed(&signed.raw), Ok(signed));
     }
     let unsigned = vectors.payments[0].build();
-    for Other { what, raw } in vectors.others {
+    for RefusedVector { what, raw } in vectors.others {
         let result = unsigned.check_signed(&hex::decode(raw).unwrap().into());
         assert_eq!(result, Err(AssembleError::NotThisTransaction), "{what}");
     }
@@ -266,7 +266,7 @@ proptest! {
     /// Selects UTXOs, builds and signs. The result matches the intent and pays at least the
     /// requested fee rate.
     #[test]
-    fn built_transactions_do_what_the_intent_says(
+    fn built_transactions_match_the_intent(
         to in any_destination(),
         coins in vec(1u64..2_000_000, 1..9),
         amount in 6_000u64..3_000_000,
@@ -286,8 +286,8 @@ proptest! {
         prop_assert_eq!(view.id, signed.id);
         // A DER signature can be shorter than estimated.
         let size = u64::try_from(signed.raw.0.len()).unwrap();
-        let reckoned = unsigned.weight().unwrap().0.div_ceil(4);
-        prop_assert!(size <= reckoned && reckoned <= size + 1 + 4 * plan.inputs.len() as u64);
+        let estimated = unsigned.weight().unwrap().0.div_ceil(4);
+        prop_assert!(size <= estimated && estimated <= size + 1 + 4 * plan.inputs.len() as u64);
         prop_assert!(plan.fee >= sats(fee(unsigned.weight().unwrap(), SatPerKvb(rate)).unwrap()));
     }
 }

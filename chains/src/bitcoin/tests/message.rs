@@ -60,7 +60,7 @@ fn bip_322_transactions_have_the_published_ids() {
 /// BIP 322's virtual transaction has version 0, so signers refuse it even if a compromised server
 /// presents it as a payment.
 #[test]
-fn what_a_key_signs_for_a_text_is_no_payment() {
+fn a_bip_322_transaction_is_refused_as_a_payment() {
     let chain = Chain::for_network(Network::BITCOIN).unwrap();
     let key = public_key(deposit(0));
     let (transaction, spent) = to_sign(Destination::p2tr(&key).unwrap().script(), "text");
@@ -82,7 +82,7 @@ proptest! {
     /// The submitter of a signature controls the witness script in it, so no script may cause a
     /// panic.
     #[test]
-    fn no_script_in_a_signature_stops_its_reader(
+    fn verifying_an_arbitrary_witness_script_never_panics(
         items in vec(vec(any::<u8>(), 0..3), 0..4),
         script in vec(select(OPCODES), 0..12),
     ) {

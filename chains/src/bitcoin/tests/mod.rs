@@ -144,7 +144,7 @@ pub(crate) fn wanted(intent: &Intent) -> Payment {
 }
 
 /// Whether the transactions share an input, so that only one of them can confirm.
-pub(crate) fn exclude(first: &UnsignedTx, other: &UnsignedTx) -> bool {
+pub(crate) fn share_an_input(first: &UnsignedTx, other: &UnsignedTx) -> bool {
     first.spends().any(|utxo| other.spends().any(|spent| spent == utxo))
 }
 

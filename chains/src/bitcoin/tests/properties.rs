@@ -33,7 +33,7 @@ proptest! {
 
     /// Selects UTXOs, builds and signs, and checks the result of each step against the intent.
     #[test]
-    fn built_transactions_do_what_the_intent_says(
+    fn built_transactions_match_the_intent(
         chain in any_chain(),
         to in any_destination(),
         utxos in any_utxos(),
@@ -75,9 +75,9 @@ proptest! {
         // The planned weight is that of the signed transaction.
         let transaction: Transaction = deserialize(signed.raw.as_slice()).unwrap();
         let scripts: Vec<usize> = transaction.output.iter().map(|o| o.script_pubkey.len()).collect();
-        let reckoned = weight(transaction.input.len(), &scripts).unwrap();
-        prop_assert_eq!(reckoned, WeightUnits(transaction.weight().to_wu()));
-        prop_assert!(plan.fee >= sats(fee(reckoned, SatPerKvb(rate)).unwrap()));
+        let estimated = weight(transaction.input.len(), &scripts).unwrap();
+        prop_assert_eq!(estimated, WeightUnits(transaction.weight().to_wu()));
+        prop_assert!(plan.fee >= sats(fee(estimated, SatPerKvb(rate)).unwrap()));
     }
 }
 
@@ -86,7 +86,7 @@ proptest! {
 
     /// The fee is within the max fee, the sums balance, no output is dust, and no UTXO is used twice.
     #[test]
-    fn selection_keeps_the_sum_and_the_limits(
+    fn selection_conserves_value_and_respects_the_limits(
         chain in any_chain(),
         to in any_destination(),
         utxos in any_utxos(),
@@ -118,7 +118,7 @@ proptest! {
     }
 
     #[test]
-    fn every_address_parses_from_its_own_text(chain in any_chain(), to in any_destination()) {
+    fn every_address_round_trips_through_its_string(chain in any_chain(), to in any_destination()) {
         let address = to.address(chain).unwrap();
         prop_assert_eq!(Destination::parse(chain, address.as_str()), Ok(to));
         prop_assert_eq!(Destination::from_script(&to.script()), Some(to));
@@ -172,7 +172,7 @@ proptest! {
 /// The sighash commits to every bit of an accepted PSBT, so a signature for a tampered copy is
 /// invalid for the original.
 #[test]
-fn every_changed_bit_is_refused_or_changes_the_signed_hash() {
+fn every_bit_flip_is_refused_or_changes_the_sighash() {
     let wallet = TestWallet::on(Network::LITECOIN_REGTEST);
     let unsigned = wallet.example();
     let owns = |address: &Address| wallet.owns(address);

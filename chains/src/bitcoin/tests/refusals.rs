@@ -24,7 +24,7 @@ fn read(change: impl FnOnce(&mut Psbt)) -> Result<DecodedTx, E> {
     unsigned.decode(&|address| wallet.owns(address))
 }
 
-fn paid(units: u64, destination: Destination) -> TxOut {
+fn tx_out(units: u64, destination: Destination) -> TxOut {
     TxOut { value: Sats::from_sat(units), script_pubkey: destination.script() }
 }
 
@@ -83,7 +83,7 @@ fn a_field_that_we_do_not_write_is_refused() {
 }
 
 #[test]
-fn a_second_encoding_and_extra_bytes_are_refused() {
+fn non_canonical_encodings_and_trailing_bytes_are_refused() {
     let wallet = wallet();
     let bytes = wallet.example().to_bytes().0;
     assert_eq!(UnsignedTx::parse(wallet.chain, &bytes), Ok(wallet.example()));
@@ -108,14 +108,14 @@ fn a_second_encoding_and_extra_bytes_are_refused() {
 
 #[test]
 fn an_input_that_does_not_belong_to_the_wallet_is_refused() {
-    let stranger = |p: &mut Psbt| {
+    let foreign = |p: &mut Psbt| {
         let key = super::super::address::internal_key(&public_key(deposit(99))).unwrap();
         p.inputs[0].tap_internal_key = Some(key);
-        p.inputs[0].witness_utxo = Some(paid(100_000, Destination::p2tr_internal(key)));
+        p.inputs[0].witness_utxo = Some(tx_out(100_000, Destination::p2tr_internal(key)));
     };
-    assert_eq!(read(stranger), Err(E::ForeignInput { input: 0 }));
+    assert_eq!(read(foreign), Err(E::ForeignInput { input: 0 }));
     let old =
-        |p: &mut Psbt| p.inputs[0].witness_utxo = Some(paid(100_000, Destination::P2wpkh([1; 20])));
+        |p: &mut Psbt| p.inputs[0].witness_utxo = Some(tx_out(100_000, Destination::P2wpkh([1; 20])));
     assert_eq!(read(old), Err(E::NotKeyPath { input: 0 }));
     assert_eq!(read(|p| p.inputs[0].tap_internal_key = None), Err(E::Incomplete { input: 0 }));
     assert_eq!(read(|p| p.inputs[0].witness_utxo = None), Err(E::Incomplete { input: 0 }));
@@ -148,9 +148,9 @@ fn with_output(script_pubkey: ScriptBuf) -> impl FnOnce(&mut Psbt) {
 #[test]
 fn unknown_outputs_and_a_second_change_output_are_refused() {
     let own = |path| Destination::p2tr(&public_key(path)).unwrap().script();
-    let stranger = Destination::P2wsh([4; 32]).script();
+    let foreign = Destination::P2wsh([4; 32]).script();
     // Only the change branch counts as change, so an output to a deposit address is a payment.
-    for script in [stranger, own(deposit(0))] {
+    for script in [foreign, own(deposit(0))] {
         assert_eq!(read(with_output(script)).unwrap().payments.len(), 2);
     }
     assert_eq!(read(with_output(own(CHANGE))), Err(E::SecondChange { output: 2 }));

@@ -130,7 +130,7 @@ fn a_payment_of_dust_is_refused() {
 }
 
 #[test]
-fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
+fn exactly_the_amount_leaves_the_wallet_with_subtract_fee() {
     let utxos = [utxo(1, 100_000), utxo(2, 70_000), utxo(3, 100)];
     let paid = |amount, utxos: &[Utxo]| -> Result<_, SelectionError> {
         let mut wanted = request(bitcoin(), TO, amount, utxos);
@@ -163,7 +163,7 @@ fn a_payment_that_would_be_dust_after_the_fee_is_refused() {
 }
 
 #[test]
-fn a_rate_that_nodes_do_not_relay_is_refused() {
+fn a_rate_below_the_minimum_relay_fee_is_refused() {
     let utxos = [utxo(1, 500_000)];
     let mut wanted = request(bitcoin(), TO, 300_000, &utxos);
     wanted.rate = SatPerKvb(999);
@@ -187,7 +187,7 @@ fn an_amount_above_the_total_supply_is_refused() {
 }
 
 #[test]
-fn more_inputs_than_nodes_relay_are_refused() {
+fn a_transaction_above_the_standard_size_is_refused() {
     let utxos: Vec<Utxo> = (0..1_800).map(|n| utxo(n, 1_000)).collect();
     // The payment needs 1,741 UTXOs, but a standard transaction has room for 1,738.
     let inputs = select(&request(bitcoin(), TO, 1_540_000, &utxos)).map(|plan| plan.inputs.len());

@@ -93,7 +93,7 @@ fn dust_change_goes_to_the_fee_if_the_max_fee_allows_it() {
 }
 
 #[test]
-fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
+fn with_subtract_fee_a_replacement_takes_its_fee_from_the_payment() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let owns = |a: &Address| wallet.owns(a);
@@ -137,20 +137,20 @@ fn a_cancellation_returns_all_utxos_to_the_wallet() {
     // 400 + 169.
     let decoded = wallet.read(&cancellation);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(569)));
-    assert!(exclude(&cancellation, &payment));
+    assert!(share_an_input(&cancellation, &payment));
     cancellation.assemble(&wallet.sign(&cancellation)).unwrap();
     let short = cancel(wallet.chain, &utxos[..1], CHANGE, key, bump(1_000, 200_000, 99_800));
     assert!(matches!(short, Err(FeeBumpError::NoChange { .. })));
 }
 
 #[test]
-fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
+fn a_cpfp_child_raises_the_package_fee_rate_and_makes_no_payment() {
     let wallet = wallet();
     let owns = |a: &Address| wallet.owns(a);
     let parent = wallet.example();
     let key = |path| Some(public_key(path));
-    let offer = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
-    let cpfp_transaction = cpfp(&parent, &owns, CHANGE, key, offer).unwrap();
+    let fee_bump = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
+    let cpfp_transaction = cpfp(&parent, &owns, CHANGE, key, fee_bump).unwrap();
     // Parent and child weigh 565 and 444, together 253 vbytes. The child pays 10 sat/vB for both,
     // minus the parent's fee.
     let decoded = wallet.read(&cpfp_transaction);
@@ -159,20 +159,20 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     cpfp_transaction.assemble(&wallet.sign(&cpfp_transaction)).unwrap();
     // The max fee applies to both transactions together.
     let capped =
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..offer }).unwrap();
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..fee_bump }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
     let least = EXAMPLE_FEE + 111;
-    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..offer }).is_ok());
+    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..fee_bump }).is_ok());
     assert_eq!(
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..offer }),
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..fee_bump }),
         Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })
     );
     // A second child of the same parent conflicts with the first, so it must pay a higher fee.
     let replacement =
-        cpfp(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..offer });
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..fee_bump });
     let replacement = replacement.unwrap();
     assert!(
-        exclude(&replacement, &cpfp_transaction)
+        share_an_input(&replacement, &cpfp_transaction)
             && replacement.fee().unwrap() > cpfp_transaction.fee().unwrap()
     );
 }
@@ -183,8 +183,8 @@ fn a_cancellation_must_return_everything_to_the_change_address() {
     let utxos = [utxo(1, 100_000)];
     // An output to a deposit address would credit a client, so it decodes as a payment.
     let key = |path| Some(public_key(path));
-    let offer = bump(2_000, 5_000, 0);
-    let cancellation = cancel(wallet.chain, &utxos, deposit(3), key, offer).unwrap();
+    let fee_bump = bump(2_000, 5_000, 0);
+    let cancellation = cancel(wallet.chain, &utxos, deposit(3), key, fee_bump).unwrap();
     assert_eq!(wallet.read(&cancellation).payments.len(), 1);
 }
 
@@ -213,25 +213,25 @@ proptest::proptest! {
         let Ok(plan) = select(&request(wallet.chain, to, 60_000, &utxos)) else { return Ok(()) };
         let earlier = wallet.build(to, 60_000, &plan);
         let fee = earlier.fee().unwrap();
-        let offer = FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(fee) };
-        if let Ok(later) = replaced(&wallet, &earlier, offer) {
+        let fee_bump = FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(fee) };
+        if let Ok(later) = replaced(&wallet, &earlier, fee_bump) {
             let (before, after) = (wallet.read(&earlier), wallet.read(&later));
             proptest::prop_assert_eq!(before.payments, after.payments);
             proptest::prop_assert!(after.cost > fee && after.cost <= sats(max_fee));
             proptest::prop_assert_eq!(before.takes, after.takes);
         }
         let key = |path| Some(public_key(path));
-        let cpfp_offer = FeeBump { replaced: None, ..offer };
-        if let Ok(cpfp_transaction) = cpfp(&earlier, &owns, CHANGE, key, cpfp_offer) {
+        let cpfp_bump = FeeBump { replaced: None, ..fee_bump };
+        if let Ok(cpfp_transaction) = cpfp(&earlier, &owns, CHANGE, key, cpfp_bump) {
             let decoded = wallet.read(&cpfp_transaction);
             let total_cost = decoded.cost.checked_add(fee).unwrap();
             proptest::prop_assert!(total_cost <= sats(max_fee) && decoded.payments.is_empty());
             proptest::prop_assert_eq!(decoded.takes, wallet.read(&earlier).change);
         }
-        if let Ok(cancellation) = cancel(wallet.chain, &utxos, CHANGE, key, offer) {
+        if let Ok(cancellation) = cancel(wallet.chain, &utxos, CHANGE, key, fee_bump) {
             let decoded = wallet.read(&cancellation);
             proptest::prop_assert!(decoded.cost > fee && decoded.cost <= sats(max_fee));
-            proptest::prop_assert!(decoded.payments.is_empty() && exclude(&cancellation, &earlier));
+            proptest::prop_assert!(decoded.payments.is_empty() && share_an_input(&cancellation, &earlier));
         }
     }
 }

@@ -72,7 +72,7 @@ fn bip_86_and_bip_341_addresses_are_as_published() {
 /// and those whose witness version has no spending rules yet.
 #[test]
 fn bip_350_addresses_are_accepted_and_refused_as_published() {
-    let ours = [
+    let supported = [
         "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0",
         "BC1QW508D6QEJXTDG4Y5R3ZARVARY0C5XW7KV8F3T4",
     ];
@@ -85,7 +85,7 @@ fn bip_350_addresses_are_accepted_and_refused_as_published() {
             "valid" => count.0 += 1,
             _ => count.1 += 1,
         }
-        assert_eq!(parsed.is_ok(), kind == "valid" && ours.contains(&text), "{text}: {parsed:?}");
+        assert_eq!(parsed.is_ok(), kind == "valid" && supported.contains(&text), "{text}: {parsed:?}");
     }
     assert_eq!(count, (8, 15));
 }
@@ -139,7 +139,7 @@ fn litecoin_addresses_match_litecoin_core() {
 }
 
 #[test]
-fn an_old_litecoin_script_address_is_refused_with_the_new_one() {
+fn a_legacy_litecoin_p2sh_address_is_refused_with_its_current_form() {
     let chain = Chain::for_network(Network::LITECOIN).unwrap();
     let bitcoin = Chain::for_network(Network::BITCOIN).unwrap();
     let old = Destination::P2sh([5; 20]).address(bitcoin).unwrap();
@@ -183,14 +183,14 @@ fn the_signing_payload_is_the_message_of_bip_341() {
         let spent: Vec<TxOut> = unsigned.spent.iter().map(|(utxo, _)| utxo.clone()).collect();
         let transaction = &unsigned.psbt.unsigned_tx;
         let expected: Vec<_> =
-            (0..inputs).map(|input| by_the_text(transaction, &spent, input)).collect();
+            (0..inputs).map(|input| reference_sighash(transaction, &spent, input)).collect();
         assert_eq!(unsigned.digests().unwrap(), expected);
     }
 }
 
 /// Computes BIP 341's key-path sighash for the default sighash type. It is written from the BIP's
 /// "Common signature message" section, independently of the library's implementation.
-fn by_the_text(transaction: &Transaction, spent: &[TxOut], input: u32) -> [u8; 32] {
+fn reference_sighash(transaction: &Transaction, spent: &[TxOut], input: u32) -> [u8; 32] {
     let tag = sha256::Hash::hash(b"TapSighash").to_byte_array();
     let hash = |parts: Vec<Vec<u8>>| sha256::Hash::hash(&parts.concat()).to_byte_array();
     let inputs = &transaction.input;

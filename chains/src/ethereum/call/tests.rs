@@ -25,7 +25,7 @@ const WHOM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
 const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 
 /// Returns an approved call of the template `function` that spends an ERC-20 token.
-fn calling(function: &str) -> ApprovedWithdrawal {
+fn approved_call(function: &str) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     withdrawal.intent.asset = withdrawal.admit("usdc", &format!("erc20:{TOKEN}"));
     withdrawal.intent.amount = Amount::new(250_000_000_000);
@@ -37,7 +37,7 @@ fn calling(function: &str) -> ApprovedWithdrawal {
 
 /// Encodes the call data of the template `function`, as called from [`WALLET`].
 fn call_data(function: &str) -> Result<Vec<u8>, TransactionError> {
-    let withdrawal = calling(function);
+    let withdrawal = approved_call(function);
     Ok(write_call(&withdrawal.intent, &WALLET.parse().unwrap(), &withdrawal.tokens)?.data)
 }
 
@@ -56,7 +56,7 @@ fn is_accepted(withdrawal: &ApprovedWithdrawal, fields: &Eip1559Fields) -> bool 
 }
 
 #[test]
-fn call_data_is_that_of_ethers() {
+fn call_data_matches_ethers() {
     let vectors: BTreeMap<String, String> =
         serde_json::from_str(include_str!("../../../tests/vectors/calls.json")).unwrap();
     for (function, data) in vectors {
@@ -68,7 +68,7 @@ fn call_data_is_that_of_ethers() {
 #[test]
 fn only_the_bytes_of_the_intent_are_accepted() {
     let mut withdrawal =
-        calling("swap(address {token}, uint256 {amount}, uint256 {least}, address {wallet})");
+        approved_call("swap(address {token}, uint256 {amount}, uint256 {least}, address {wallet})");
     let honest = honest_transaction(&withdrawal);
     assert!(is_accepted(&withdrawal, &honest));
     for index in 0..honest.input.len() {
@@ -94,7 +94,7 @@ fn only_the_bytes_of_the_intent_are_accepted() {
 
 /// These signatures have the same 4-byte selectors as ERC-20's `transfer` and `approve`.
 #[test]
-fn other_names_for_transfer_and_approve_are_refused() {
+fn selector_collisions_with_transfer_and_approve_are_refused() {
     for function in [
         "many_msg_babbage(bytes1 0x00)".to_owned(),
         format!("sign_szabo_bytecode(bytes16 0x{}, uint128 1)", "00".repeat(16)),
@@ -119,7 +119,7 @@ fn the_longest_calls_fit_into_a_transaction() {
         format!("f({}bytes 0x{})", "(".repeat(244), ")".repeat(244)),
         format!("f(int8[] [0{}])", ", 0".repeat(162)),
     ] {
-        let bytes = honest_transaction(&calling(&function)).encode();
+        let bytes = honest_transaction(&approved_call(&function)).encode();
         UnsignedTx::parse(Chain::for_network(NETWORK).unwrap(), &bytes).unwrap();
     }
 }
@@ -162,7 +162,7 @@ fn random_argument() -> impl Strategy<Value = RandomArgument> {
 
 proptest! {
     #[test]
-    fn call_data_is_that_of_alloy(arguments in vec(random_argument(), 1..4)) {
+    fn call_data_matches_alloy(arguments in vec(random_argument(), 1..4)) {
         let (text, tuple) = tuple_of(arguments);
         prop_assume!(text.len() < 500);
         // alloy writes a trailing comma in a one-element tuple, but Solidity signatures have none.

@@ -6,7 +6,7 @@ use crate::ethereum::cancel;
 use strongroom_domain::Address;
 
 /// The wallet's address.
-fn own() -> Address {
+fn wallet_address() -> Address {
     address_of(&public_key()).unwrap()
 }
 
@@ -65,8 +65,8 @@ fn less_gas_allows_a_higher_price_within_the_same_max_fee() {
 fn a_cancellation_pays_zero_to_the_wallet_itself() {
     let payment = example();
     let gas = payment.gas().bumped().unwrap();
-    let cancellation = cancel(dev(), &own(), payment.account_nonce(), gas).unwrap();
-    assert_eq!(cancellation.pays(), Ok((own(), Amount::ZERO)));
+    let cancellation = cancel(dev(), &wallet_address(), payment.account_nonce(), gas).unwrap();
+    assert_eq!(cancellation.pays(), Ok((wallet_address(), Amount::ZERO)));
     assert_eq!(cancellation.account_nonce(), payment.account_nonce());
     assert_eq!(
         UnsignedTx::parse(dev(), cancellation.to_bytes().as_slice()),

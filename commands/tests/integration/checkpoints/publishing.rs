@@ -265,7 +265,7 @@ async fn the_cosignature_of_a_slow_witness_is_added_later() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_an_entry_that_does_not_exist() {
+async fn a_caller_does_not_wait_for_an_entry_that_does_not_exist() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     let position = append(&parts.bus).await;

@@ -204,9 +204,9 @@ fn failed<'a>(
 
 #[test]
 fn an_unreachable_signer_is_replaced_after_the_second_failure() {
-    let nobody = BTreeSet::new();
+    let no_signers = BTreeSet::new();
     let unable_signers = unable_signers(&[A, C].into());
-    let twice = failed(&nobody, &unable_signers, Some(&[A, C]));
+    let twice = failed(&no_signers, &unable_signers, Some(&[A, C]));
     let NextAttempt::Wait(reason) = next_attempt(FailedSigning { failures: 1, ..twice }) else {
         panic!("it does not wait")
     };
@@ -216,9 +216,9 @@ fn an_unreachable_signer_is_replaced_after_the_second_failure() {
 
 #[test]
 fn a_wait_names_the_missing_signers_until_the_approval_expires() {
-    let nobody = BTreeSet::new();
+    let no_signers = BTreeSet::new();
     let unable_signers = unable_signers(&[A].into());
-    let waits = failed(&nobody, &unable_signers, None);
+    let waits = failed(&no_signers, &unable_signers, None);
     let NextAttempt::Wait(reason) = next_attempt(waits) else { panic!("it does not wait") };
     assert!([B, C].iter().all(|id| reason.contains(&id.to_string())), "{reason}");
     assert!(reason.contains("connection refused"), "{reason}");
@@ -237,14 +237,14 @@ fn a_signer_that_refused_is_replaced_at_once() {
 
 #[test]
 fn another_member_of_a_pool_is_asked_after_the_first_failure() {
-    let nobody = BTreeSet::new();
+    let no_signers = BTreeSet::new();
     let all_able = BTreeMap::new();
     let none_able = unable_signers(&BTreeSet::new());
     let in_pool = |next| FailedSigning {
         threshold: 1,
         current: &[A],
         failures: 1,
-        ..failed(&nobody, &all_able, next)
+        ..failed(&no_signers, &all_able, next)
     };
     assert_eq!(next_attempt(in_pool(Some(&[B]))), NextAttempt::Authorize(vec![B]));
     assert_eq!(next_attempt(in_pool(Some(&[A]))), NextAttempt::Repeat);

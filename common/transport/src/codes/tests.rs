@@ -82,7 +82,7 @@ fn a_terminal_that_is_too_small_is_told_which_size_it_needs() {
 }
 
 #[test]
-fn codes_are_shown_until_somebody_ends_it() {
+fn codes_are_shown_until_the_operator_ends_the_display() {
     let mut screen = Vec::new();
     let mut shown = 0;
     let is_over = || {

@@ -72,7 +72,7 @@ impl Policy {
         }
         self.check_book_transfers()?;
         self.check_functions()?;
-        self.check_anybody()
+        self.check_any_destination()
     }
 
     /// Validates the contract functions that the allowlist permits.
@@ -127,7 +127,7 @@ impl Policy {
 
     /// Checks that a velocity limit covers every network whose allowlist has the wildcard
     /// destination `any`.
-    fn check_anybody(&self) -> Result<(), Refusal> {
+    fn check_any_destination(&self) -> Result<(), Refusal> {
         for Destination { network, .. } in
             self.destinations.iter().filter(|destination| destination.address.is_any())
         {

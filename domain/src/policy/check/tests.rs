@@ -14,7 +14,7 @@ fn key() -> Bytes {
 }
 
 /// The base policy with a real key for its price source, so that it passes `check`.
-fn sound() -> Policy {
+fn valid_policy() -> Policy {
     let mut policy = policy([]);
     policy.prices.as_mut().expect("a source").key = key();
     policy
@@ -53,9 +53,9 @@ fn above(minor: u128) -> Scope {
 const ONE: VelocityLimit = VelocityLimit::Count { transfers: 1 };
 
 #[test]
-fn a_policy_that_no_entry_of_the_log_can_have_is_refused() {
+fn a_policy_too_large_for_a_log_entry_is_refused() {
     let with = |destinations: u32| {
-        let mut policy = sound();
+        let mut policy = valid_policy();
         policy.destinations.extend((0..destinations).map(|n| Destination {
             network: LTC.network(),
             address: address(&format!("rltc1q{n:038}")),
@@ -69,8 +69,8 @@ fn a_policy_that_no_entry_of_the_log_can_have_is_refused() {
 }
 
 #[test]
-fn each_contract_is_one_token_and_the_native_asset_is_none() {
-    let mut policy = sound();
+fn tokens_have_distinct_contracts_and_are_not_the_native_asset() {
+    let mut policy = valid_policy();
     let usdc = admit(&mut policy, "usdc", "0xab");
     assert_eq!(policy.check(), Ok(()));
     let refused = |policy: &Policy| policy.check().map_err(|refusal| refusal.code);
@@ -90,7 +90,7 @@ fn each_contract_is_one_token_and_the_native_asset_is_none() {
 /// item.
 #[test]
 fn a_collection_is_admitted_as_a_whole() {
-    let mut policy = sound();
+    let mut policy = valid_policy();
     let bayc = admit(&mut policy, "bayc", "0xab");
     let mut change = |change: &dyn Fn(&mut crate::Token)| {
         change(policy.tokens.0.get_mut(&bayc).expect("admitted"));
@@ -123,7 +123,7 @@ fn a_collection_is_admitted_as_a_whole() {
 /// tightening.
 #[test]
 fn an_admitted_token_can_only_be_closed() {
-    let mut old = sound();
+    let mut old = valid_policy();
     let usdc = admit(&mut old, "usdc", "0xab");
     let after = |change: &dyn Fn(&mut crate::Token)| {
         let mut next = old.clone();
@@ -138,7 +138,7 @@ fn an_admitted_token_can_only_be_closed() {
     assert_eq!(after(&|token| token.min_sweep = Amount::ZERO), (true, false));
     assert!(!after(&|token| token.decimals = 7).0);
     assert!(!after(&|token| token.id = "erc20:0xcd".parse().expect("an id")).0);
-    let gone = sound();
+    let gone = valid_policy();
     assert!(gone.check_keeps_tokens(&old).is_err());
     assert!(old.tightens(&gone).is_err(), "only a quorum admits one");
 }
@@ -146,10 +146,10 @@ fn an_admitted_token_can_only_be_closed() {
 /// The wildcard destination `any` requires a velocity limit on the network's total amount or value,
 /// over at least an hour.
 #[test]
-fn everybody_can_be_paid_only_within_a_limit_over_time() {
+fn the_wildcard_destination_requires_a_velocity_limit() {
     let allows_over =
         |window_s, network: Network, (limited, per, max): (Network, LimitPer, VelocityLimit)| {
-            let mut policy = sound();
+            let mut policy = valid_policy();
             let address = address("any");
             let label = label("anybody");
             policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
@@ -173,11 +173,11 @@ fn everybody_can_be_paid_only_within_a_limit_over_time() {
 }
 
 #[test]
-fn an_officer_can_lower_what_the_gas_station_may_spend_and_not_raise_it() {
+fn an_officer_can_lower_but_not_raise_the_gas_station_budget() {
     let with = |account: u128, max_fee: u128, per_day: u128| {
         let max_fee = Amount::new(max_fee);
         let per_day = Amount::new(per_day);
-        let mut policy = sound();
+        let mut policy = valid_policy();
         policy.gas_station = [(
             ETH.network(),
             GasStation { account: AccountId(id(account)), max_fee, per_day, node: None },
@@ -191,29 +191,29 @@ fn an_officer_can_lower_what_the_gas_station_may_spend_and_not_raise_it() {
         assert!(wrong.check().is_err());
     }
     assert_eq!(with(1, 9, 90).tightens(&old), Ok(()));
-    assert_eq!(sound().tightens(&old), Ok(()));
+    assert_eq!(valid_policy().tightens(&old), Ok(()));
     for looser in [with(2, 10, 100), with(1, 11, 100), with(1, 10, 101)] {
         assert!(looser.tightens(&old).is_err());
     }
-    assert!(old.tightens(&sound()).is_err());
+    assert!(old.tightens(&valid_policy()).is_err());
 }
 
 #[test]
-fn an_officer_can_only_drop_peers_of_our_node() {
+fn an_officer_can_only_remove_peers_of_the_lightning_node() {
     let with = |funding: &str, peers: &[&str]| {
         let account = AccountId(id(1));
         let max_fee = Amount::new(10);
         let per_day = Amount::new(100);
         let peers = peers.iter().map(|peer| address(peer)).collect();
         let node = Some(OwnNode { funding: address(funding), peers });
-        let mut policy = sound();
+        let mut policy = valid_policy();
         policy.gas_station =
             [(Network::LIGHTNING, GasStation { account, max_fee, per_day, node })].into();
         policy
     };
     let old = with("bc1qours", &["02aa", "02bb"]);
     assert_eq!(with("bc1qours", &["02aa"]).tightens(&old), Ok(()));
-    for looser in [sound(), with("bc1qother", &["02aa"]), with("bc1qours", &["02cc"])] {
+    for looser in [valid_policy(), with("bc1qother", &["02aa"]), with("bc1qours", &["02cc"])] {
         assert!(looser.tightens(&old).is_err());
     }
 }
@@ -244,7 +244,7 @@ fn values_exactly_at_a_limit_are_allowed() {
         |p| p.rules.push(scoped("x", above(1), RuleEffect::Forbid)),
     ];
     for (n, change) in changes.iter().enumerate() {
-        let mut policy = sound();
+        let mut policy = valid_policy();
         change(&mut policy);
         assert_eq!(policy.check(), Ok(()), "change {n}");
     }
@@ -308,7 +308,7 @@ fn values_beyond_a_limit_are_refused() {
         |p| add(p, Approvals { require: vec![ask(1, "desk"), ask(2, "desk")] }),
     ];
     for (n, change) in changes.iter().enumerate() {
-        let mut policy = sound();
+        let mut policy = valid_policy();
         change(&mut policy);
         assert_eq!(
             policy.check().map_err(|refusal| refusal.code),
@@ -319,7 +319,7 @@ fn values_beyond_a_limit_are_refused() {
 }
 
 #[test]
-fn a_rule_about_values_needs_a_price_source() {
+fn a_value_based_rule_needs_a_price_source() {
     let value = VelocityLimit::Value { minor_units: Amount::new(1) };
     let effects = [
         (above(1), RuleEffect::Forbid),
@@ -333,7 +333,7 @@ fn a_rule_about_values_needs_a_price_source() {
         ),
     ];
     for (scope, effect) in effects {
-        let mut policy = sound();
+        let mut policy = valid_policy();
         policy.rules.push(scoped("x", scope, effect));
         assert_eq!(policy.check(), Ok(()));
         policy.prices = None;
@@ -343,9 +343,9 @@ fn a_rule_about_values_needs_a_price_source() {
 
 #[test]
 fn a_policy_is_stored_without_defaults_and_read_back_the_same() {
-    let json = serde_json::to_string(&sound()).expect("JSON");
+    let json = serde_json::to_string(&valid_policy()).expect("JSON");
     assert!(json.contains(r#"{"id":"a-permit","effect":"permit"}"#), "{json}");
-    assert_eq!(serde_json::from_str::<Policy>(&json).expect("a policy"), sound());
+    assert_eq!(serde_json::from_str::<Policy>(&json).expect("a policy"), valid_policy());
     let unknown = json.replacen(r#""effect":"permit""#, r#""effect":"permit","more":1"#, 1);
     assert!(serde_json::from_str::<Policy>(&unknown).is_err());
     let inside = r#"{"allowlist":{"cooling_off_s":1,"more":1}}"#;

@@ -36,7 +36,7 @@ fn found(policy: &Policy) -> Vec<(String, FindingKind)> {
 }
 
 /// Asserts that `policy` has exactly this one finding.
-fn finds(policy: &Policy, rule: &str, kind: FindingKind) {
+fn assert_finding(policy: &Policy, rule: &str, kind: FindingKind) {
     assert_eq!(found(policy), [(rule.to_owned(), kind)]);
 }
 
@@ -61,37 +61,37 @@ fn tokens_whose_symbols_look_alike_are_found() {
 
 #[test]
 fn a_rule_that_can_never_fire_is_found() {
-    let nobody = Scope { destinations: BTreeSet::from([label("nobody")]), ..Scope::default() };
+    let unknown_label = Scope { destinations: BTreeSet::from([label("nobody")]), ..Scope::default() };
     let elsewhere = Scope { networks: BTreeSet::from([Network::ETHEREUM_DEV]), ..only(LTC) };
     for (scope, effect) in [
-        (nobody, RuleEffect::Forbid),
+        (unknown_label, RuleEffect::Forbid),
         (elsewhere, RuleEffect::Forbid),
         (only(ETH), RuleEffect::Delay(Delay { seconds: 60 })),
         (only(LTC), max_balance(ETH, 1)),
         (only(LTC), RuleEffect::MaxFee(MaxFee { asset: ETH, max: Amount::new(1) })),
     ] {
         let policy = clean([scoped("x-never", scope, effect)]);
-        finds(&policy, "x-never", FindingKind::CanNeverFire);
+        assert_finding(&policy, "x-never", FindingKind::CanNeverFire);
     }
     let again = clean([scoped("x-again", only(LTC), Approvals { require: vec![ask(2, "desk")] })]);
-    finds(&again, "x-again", FindingKind::CanNeverFire);
+    assert_finding(&again, "x-again", FindingKind::CanNeverFire);
 }
 
 #[test]
 fn rules_that_contradict_each_other_are_found() {
     let forbidden = clean([rule("x-forbid", RuleEffect::Forbid)]);
-    finds(&forbidden, "a-permit", FindingKind::Contradicts);
+    assert_finding(&forbidden, "a-permit", FindingKind::Contradicts);
     let hours = |id, from_minute, to_minute| {
         let days = BTreeSet::from([Day::Monday]);
         rule(id, Hours { days, from_minute, to_minute })
     };
     let never_open = clean([hours("x-am", 0, 720), hours("y-pm", 720, 1_440)]);
-    finds(&never_open, "x-am", FindingKind::Contradicts);
+    assert_finding(&never_open, "x-am", FindingKind::Contradicts);
     assert_eq!(found(&clean([hours("x-am", 0, 721), hours("y-pm", 720, 1_440)])), []);
 }
 
 #[test]
-fn a_quorum_that_the_users_cannot_meet_is_found() {
+fn an_unreachable_quorum_is_found() {
     for require in [
         vec![ask(2, "ghosts")],
         vec![ask(5, "desk")],
@@ -115,17 +115,17 @@ fn a_quorum_that_the_users_cannot_meet_is_found() {
 
 #[test]
 fn a_permit_without_a_limit_is_a_hole() {
-    for (rule, told) in [("c-fee", "no rule limits the fee"), ("g-day", "goes out over time")] {
+    for (rule, expected) in [("c-fee", "no rule limits the fee"), ("g-day", "goes out over time")] {
         let mut policy = clean([]);
         policy.rules.retain(|other| other.id != label(rule));
         let findings = lint(&policy, &TestTransfer::new().groups);
         let [finding] = findings.as_slice() else { panic!("{findings:?}") };
         assert_eq!(finding.kind, FindingKind::Hole);
-        assert!(finding.reason.contains(told), "{}", finding.reason);
+        assert!(finding.reason.contains(expected), "{}", finding.reason);
     }
     let mut unserved = clean([]);
     unserved.confirmations.clear();
-    finds(&unserved, "a-permit", FindingKind::Hole);
+    assert_finding(&unserved, "a-permit", FindingKind::Hole);
     let mut everything = clean([]);
     everything.rules[0].scope = Scope::default();
     assert!(found(&everything).iter().all(|(_, kind)| *kind == FindingKind::Hole));
@@ -141,7 +141,7 @@ fn a_limit_for_each_wallet_also_limits_each_transfer() {
         policy
     };
     assert_eq!(found(&without_tiers(LimitPer::Wallet)), []);
-    finds(&without_tiers(LimitPer::Destination), "a-permit", FindingKind::Hole);
+    assert_finding(&without_tiers(LimitPer::Destination), "a-permit", FindingKind::Hole);
 }
 
 /// Returns the rule names in the findings about observers, which must all be holes. `enrolled` is

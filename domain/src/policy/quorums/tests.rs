@@ -39,8 +39,8 @@ fn an_empty_quorum_is_never_reached() {
 }
 
 #[test]
-fn a_quorum_takes_two_users_and_groups_of_two_to_ten() {
-    for (parts, sound) in [
+fn a_quorum_needs_two_approvers_and_groups_of_two_to_ten() {
+    for (parts, is_valid) in [
         (vec![part(2, 1..=3)], true),
         (vec![part(7, 1..=10)], true),
         (vec![part(1, [1, 2]), part(1, [3, 4])], true),
@@ -53,12 +53,12 @@ fn a_quorum_takes_two_users_and_groups_of_two_to_ten() {
         (vec![part(3, [1, 2])], false),
         (vec![], false),
     ] {
-        assert_eq!(Quorums(parts.clone()).check().is_ok(), sound, "{parts:?}");
+        assert_eq!(Quorums(parts.clone()).check().is_ok(), is_valid, "{parts:?}");
     }
 }
 
 #[test]
-fn a_group_is_asked_once_for_the_highest_number_of_any_rule() {
+fn requirements_for_one_group_merge_into_the_highest() {
     let label = |text: &str| Label::try_from(text.to_owned()).expect("a label");
     let groups = Groups::from([(label("desk"), users([1, 2, 3]))]);
     let ask = |approvals, group| Requirement { approvals, group: label(group) };
@@ -79,30 +79,30 @@ fn a_requirement_names_a_count_and_a_group() {
 
 /// Whether the approvers in `left` can satisfy `parts`, by trying every assignment of each approver
 /// to a part or to none.
-fn by_force(parts: &[Quorum], left: &[UserId]) -> bool {
+fn brute_force(parts: &[Quorum], left: &[UserId]) -> bool {
     let Some((user, rest)) = left.split_first() else {
         return parts.iter().all(|part| part.approvals == 0);
     };
-    let sits = |at: usize| {
+    let try_part = |at: usize| {
         let mut next = parts.to_vec();
         let part = next.get_mut(at).expect("a part");
         let fits = part.approvals > 0 && part.group.contains(user);
         part.approvals = part.approvals.saturating_sub(1);
-        fits && by_force(&next, rest)
+        fits && brute_force(&next, rest)
     };
-    by_force(parts, rest) || (0..parts.len()).any(sits)
+    brute_force(parts, rest) || (0..parts.len()).any(try_part)
 }
 
 proptest! {
     #[test]
-    fn matching_agrees_with_a_search_of_all_possibilities(
+    fn matching_agrees_with_a_brute_force_search(
         parts in prop::collection::vec((1..=3_u8, prop::collection::btree_set(0..6_u128, 0..5)), 1..4),
         approvers in prop::collection::btree_set(0..6_u128, 0..6),
     ) {
         let parts: Vec<_> = parts.into_iter().map(|(m, ids)| part(m, ids)).collect();
         let approvers = users(approvers);
         let listed: Vec<_> = approvers.iter().copied().collect();
-        let expected = by_force(&parts, &listed);
+        let expected = brute_force(&parts, &listed);
         prop_assert_eq!(Quorums(parts).satisfied_by(&approvers), expected);
     }
 }

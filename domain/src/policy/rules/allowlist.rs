@@ -48,8 +48,8 @@ impl RuleKind for Allowlist {
         } else {
             format!("{label} is on the allowlist since {since}, and cools off until {until}")
         };
-        let response = RuleOutcome::new(case.at >= until, reason);
-        Some(response.with_input("label", label).with_input("since", since))
+        let outcome = RuleOutcome::new(case.at >= until, reason);
+        Some(outcome.with_input("label", label).with_input("since", since))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

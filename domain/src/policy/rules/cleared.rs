@@ -159,7 +159,7 @@ impl Policy {
     /// Rules scoped to destinations or initiators never apply to deposits.
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
-        for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {
+        for rule in self.rules.iter().filter(|rule| self.matches_deposit(&rule.scope, arrival)) {
             if let (RuleEffect::Cleared(cleared), None) = (&rule.effect, rule.observers()) {
                 cleared.add_to(&mut checks);
             }
@@ -174,7 +174,7 @@ impl Policy {
 
     /// Returns how many observers must attest a deposit.
     pub(crate) fn observers_of_deposit(&self, arrival: &ArrivedDeposit<'_>) -> u8 {
-        self.max_observers(arrival.network, |scope| self.concerns(scope, arrival))
+        self.max_observers(arrival.network, |scope| self.matches_deposit(scope, arrival))
     }
 
     /// Returns how many observers must attest facts other than deposits for an asset in a wallet.
@@ -198,7 +198,7 @@ impl Policy {
     }
 
     /// Returns whether a scope matches a deposit.
-    fn concerns(&self, scope: &Scope, arrival: &ArrivedDeposit<'_>) -> bool {
+    fn matches_deposit(&self, scope: &Scope, arrival: &ArrivedDeposit<'_>) -> bool {
         let ArrivedDeposit { seen, network, client, class, wallet_tier, prices } = arrival;
         let paid = seen.asset.without_item();
         let is_over = match scope.over {

@@ -4,7 +4,7 @@
 //! These approval tiers are unrelated to wallet tiers (hot, warm and cold).
 
 use super::{
-    approvals::{asks_more, check_requirements, describe, read_requirements},
+    approvals::{requires_at_least, check_requirements, describe, read_requirements},
     prelude::*,
 };
 use crate::policy::{CENTS, format_amount, parse_amount, places};
@@ -76,7 +76,7 @@ impl RuleKind for Tiers {
                 Err(reason) => return Some(RuleOutcome::refuse(reason.clone())),
             },
         };
-        let response = match self.tier(measured) {
+        let outcome = match self.tier(measured) {
             None => RuleOutcome::refuse(format!("{measured} {unit} is above every tier")),
             Some(ApprovalTier { up_to, require, delay_s }) => {
                 let reason = format!(
@@ -85,11 +85,11 @@ impl RuleKind for Tiers {
                     describe(require, "nobody more")
                 );
                 let require = require.clone();
-                let response = RuleOutcome::pass(reason).with_input("tier", up_to);
-                RuleOutcome { require, delay_s: *delay_s, ..response }
+                let outcome = RuleOutcome::pass(reason).with_input("tier", up_to);
+                RuleOutcome { require, delay_s: *delay_s, ..outcome }
             }
         };
-        Some(response.with_input("measured", &measured))
+        Some(outcome.with_input("measured", &measured))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
@@ -174,7 +174,7 @@ impl RuleParameters for Tiers {
             (None, _) => true,
             (Some(_), None) => false,
             (Some(new), Some(old)) => {
-                new.delay_s >= old.delay_s && asks_more(&new.require, &old.require)
+                new.delay_s >= old.delay_s && requires_at_least(&new.require, &old.require)
             }
         };
         let limits = self.tiers.iter().chain(&old.tiers).map(|tier| tier.up_to);

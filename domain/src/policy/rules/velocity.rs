@@ -115,7 +115,7 @@ impl RuleKind for Velocity {
             }
             VelocityLimit::Value { minor_units } => {
                 let values = transfer.priced.as_ref().map_err(Clone::clone);
-                match values.and_then(|own| Ok((own, worth(transfer, sums)?))) {
+                match values.and_then(|own| Ok((own, total_value(transfer, sums)?))) {
                     Err(reason) => return Some(RuleOutcome::refuse(reason)),
                     Ok((own, before)) => {
                         (before, own.value, minor_units, format!("minor units of {}", own.currency))
@@ -127,8 +127,8 @@ impl RuleKind for Velocity {
         let reason = format!(
             "{with_this} {unit} within {window_s} s, this one counted; the rule allows {limit}"
         );
-        let response = RuleOutcome::new(with_this <= limit, reason);
-        Some(response.with_input("before", &before).with_input("with", &with_this))
+        let outcome = RuleOutcome::new(with_this <= limit, reason);
+        Some(outcome.with_input("before", &before).with_input("with", &with_this))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
@@ -211,22 +211,22 @@ impl VelocityLimit {
 
 /// Sums the value of earlier transfers, each at the price of its request. Transfers that had no
 /// price then are valued at the current price, and it is an error if there is none.
-fn worth(
+fn total_value(
     transfer: &Evaluation<'_>,
     sums: impl Iterator<Item = (Asset, Tally)>,
 ) -> Result<Amount, String> {
-    let mut worth = Amount::ZERO;
+    let mut total_value = Amount::ZERO;
     for (asset, tally) in sums {
-        worth = worth.saturating_add(tally.value);
+        total_value = total_value.saturating_add(tally.value);
         if tally.unpriced.is_zero() {
             continue;
         }
         let case = transfer.case;
         let (minor_units, _) = transfer.policy.price(asset, case.facts.prices, case.at)?;
         let present_value = transfer.policy.value(asset, tally.unpriced, minor_units);
-        worth = worth.saturating_add(present_value.unwrap_or(Amount::MAX));
+        total_value = total_value.saturating_add(present_value.unwrap_or(Amount::MAX));
     }
-    Ok(worth)
+    Ok(total_value)
 }
 
 /// Sums the usage that counts toward a limit. For a limit by value, only transfers that had a price
@@ -250,7 +250,7 @@ impl Scope {
     }
 
     /// Returns whether a limit with this scope applies to some of the transfers in `group`.
-    fn concerns(
+    fn applies_to_group(
         &self,
         group: &CountedFor,
         policy: &Policy,
@@ -329,7 +329,7 @@ impl Policy {
         for PolicyRule { id, scope, effect } in &self.rules {
             let RuleEffect::Velocity(Velocity { window_s, per, max }) = *effect else { continue };
             let is_limited = |group: &&CountedFor| {
-                group.per() == per && scope.concerns(group, self, wallets, clients)
+                group.per() == per && scope.applies_to_group(group, self, wallets, clients)
             };
             for group in groups.iter().filter(is_limited) {
                 // No transfer has the nil id, so nothing is excluded from the sum.

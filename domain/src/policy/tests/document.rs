@@ -68,7 +68,7 @@ pub(super) fn examples() -> Vec<RuleEffect> {
 }
 
 #[test]
-fn every_example_of_the_page_is_a_rule_that_a_policy_may_have() {
+fn every_documented_example_is_a_valid_rule() {
     for (kind, cells) in rows() {
         let example = cells[3].trim_matches('`');
         let effect: RuleEffect =
@@ -93,7 +93,7 @@ fn the_names_of_kinds_are_labels_and_are_read_back() {
 }
 
 #[test]
-fn the_page_and_the_code_have_the_same_limits() {
+fn the_documented_limits_match_the_code() {
     let rows = rows();
     for (kind, limit) in [
         ("allowlist", MAX_WAIT_S),

@@ -6,7 +6,7 @@
 
 use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
-    rules::{asks_more, is_quorum},
+    rules::{requires_at_least, is_quorum},
 };
 use crate::{Amount, Asset, ErrorCode, Network, Refusal, Token};
 use std::collections::BTreeSet;
@@ -70,7 +70,7 @@ impl Policy {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
         }
         self.gas_station_tightens(old)?;
-        if !self.book_transfers.is_empty() && !asks_more(&self.book_transfers, &old.book_transfers)
+        if !self.book_transfers.is_empty() && !requires_at_least(&self.book_transfers, &old.book_transfers)
         {
             return looser("book transfers are new, or need fewer approvals");
         }
@@ -204,7 +204,7 @@ impl Policy {
         // does the same.
         let is_like = |old: &PolicyRule| match (&old.effect, &new.effect) {
             (RuleEffect::MaxFee(old), RuleEffect::MaxFee(new)) => old.asset == new.asset,
-            (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
+            (old, new) => requires_quorum_wherever(old.inner(), new.inner()),
         };
         let mut old_rules = self.rules.iter().filter(|old| old.scope.covers(&new.scope));
         matches!(
@@ -216,7 +216,7 @@ impl Policy {
 }
 
 /// Returns whether `old` requires a full quorum, or refuses, wherever `new` requires any approval.
-fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
+fn requires_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
     let tiers = old.required();
     let is_for_all = old.only_asset().is_none() || old.only_asset() == new.only_asset();
     let asks_both = !tiers.is_empty() && !new.required().is_empty();

@@ -36,7 +36,7 @@ fn old() -> Policy {
 type Change = fn(&mut Policy);
 
 /// Replaces the effect of the rule `id`.
-fn put(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
+fn set_effect(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label(id)).expect("a rule");
     rule.effect = new.into();
 }
@@ -44,17 +44,17 @@ fn put(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
 /// Replaces the velocity limit.
 fn max(policy: &mut Policy, units: u128, window_s: u64) {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
-    put(policy, "i-day", Velocity { window_s, per: LimitPer::All, max });
+    set_effect(policy, "i-day", Velocity { window_s, per: LimitPer::All, max });
 }
 
 /// Replaces the permitted hours.
 fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
     let days = days.iter().copied().collect();
-    put(policy, "h-hours", Hours { days, from_minute, to_minute });
+    set_effect(policy, "h-hours", Hours { days, from_minute, to_minute });
 }
 
 /// Applies `change` to the approval tiers.
-fn first_tier(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) {
+fn edit_tiers(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label("j-tiers"));
     match rule.map(|rule| &mut rule.effect) {
         Some(RuleEffect::Tiers(Tiers { tiers, .. })) => change(tiers),
@@ -85,15 +85,15 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.rules.push(rule("z-more", Approvals { require: vec![ask(1, "board")] })),
         |p| p.rules.push(max_fee("z-fee", LTC, 5)),
         |p| p.rules.retain(|rule| rule.id != label("a-permit")),
-        |p| put(p, "b-desk", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
-        |p| put(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(9) }),
+        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
+        |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(9) }),
         |p| max(p, 499, DAY),
         |p| max(p, 500, 2 * DAY),
         |p| hours(p, &[Day::Monday], 60, 120),
-        |p| first_tier(p, |tiers| drop(tiers.pop())),
-        |p| first_tier(p, |tiers| tiers[0].up_to = Amount::new(50)),
-        |p| first_tier(p, |tiers| tiers[0].delay_s = 1),
-        |p| put(p, "l-cleared", cleared(60)),
+        |p| edit_tiers(p, |tiers| drop(tiers.pop())),
+        |p| edit_tiers(p, |tiers| tiers[0].up_to = Amount::new(50)),
+        |p| edit_tiers(p, |tiers| tiers[0].delay_s = 1),
+        |p| set_effect(p, "l-cleared", cleared(60)),
         |p| p.rules.reverse(),
     ];
     for (n, change) in changes.iter().enumerate() {
@@ -135,16 +135,16 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.rules.push(max_fee("z-fee", Network::BITCOIN.native_asset(), 5)),
         |p| p.rules.retain(|rule| rule.id != label("i-day")),
         |p| p.rules[0].scope.assets = BTreeSet::from([LTC]),
-        |p| put(p, "b-desk", Approvals { require: vec![ask(1, "desk"), ask(3, "board")] }),
-        |p| put(p, "b-desk", Approvals { require: vec![ask(4, "board")] }),
-        |p| put(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(11) }),
-        |p| put(p, "c-fee", MaxFee { asset: ETH, max: Amount::new(1) }),
+        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(1, "desk"), ask(3, "board")] }),
+        |p| set_effect(p, "b-desk", Approvals { require: vec![ask(4, "board")] }),
+        |p| set_effect(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(11) }),
+        |p| set_effect(p, "c-fee", MaxFee { asset: ETH, max: Amount::new(1) }),
         |p| max(p, 501, DAY),
         |p| max(p, 500, DAY - 1),
         |p| hours(p, &[Day::Monday], 599, 601),
-        |p| first_tier(p, |tiers| tiers[1].up_to = Amount::new(201)),
-        |p| first_tier(p, |tiers| tiers[0].up_to = Amount::new(101)),
-        |p| put(p, "k-cool", Allowlist { cooling_off_s: 59 }),
+        |p| edit_tiers(p, |tiers| tiers[1].up_to = Amount::new(201)),
+        |p| edit_tiers(p, |tiers| tiers[0].up_to = Amount::new(101)),
+        |p| set_effect(p, "k-cool", Allowlist { cooling_off_s: 59 }),
     ];
     for (n, change) in changes.iter().enumerate() {
         let mut new = old();
@@ -155,15 +155,15 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
 
 /// A transfer without a valid quorum is refused, so a rule that supplies one would let it pass.
 #[test]
-fn asking_where_nobody_was_asked_is_not_tighter() {
-    let mut silent = old();
-    silent.rules.retain(|rule| rule.id != label("b-desk") && rule.id != label("j-tiers"));
-    let mut asks = silent.clone();
-    asks.rules.push(rule("z-asks", Approvals { require: vec![ask(2, "desk")] }));
-    assert!(asks.tightens(&silent).is_err());
-    let mut asks_one = silent;
-    asks_one.rules.push(rule("z-asks", Approvals { require: vec![ask(1, "desk")] }));
-    assert!(asks.tightens(&asks_one).is_err());
+fn supplying_a_missing_quorum_is_not_tighter() {
+    let mut no_quorum = old();
+    no_quorum.rules.retain(|rule| rule.id != label("b-desk") && rule.id != label("j-tiers"));
+    let mut requires_two = no_quorum.clone();
+    requires_two.rules.push(rule("z-asks", Approvals { require: vec![ask(2, "desk")] }));
+    assert!(requires_two.tightens(&no_quorum).is_err());
+    let mut requires_one = no_quorum;
+    requires_one.rules.push(rule("z-asks", Approvals { require: vec![ask(1, "desk")] }));
+    assert!(requires_two.tightens(&requires_one).is_err());
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn only_a_quorum_allows_book_transfers() {
 }
 
 /// The wildcard destination, which matches every address not otherwise listed.
-fn anybody_else() -> Destination {
+fn wildcard_destination() -> Destination {
     let address = address(Address::ANY);
     Destination { network: LTC.network(), address, label: label("anybody"), calls: Vec::new() }
 }
@@ -181,16 +181,16 @@ fn anybody_else() -> Destination {
 /// Removing an allowlist entry also removes its label. If the address can still be paid (through
 /// the wildcard, or as our own wallet), it would escape the rules that select that label.
 #[test]
-fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
+fn removing_a_destination_that_stays_payable_is_not_tighter() {
     let removed = |old: &Policy| {
         let mut new = old.clone();
         new.destinations.remove(0);
         new.tightens(old)
     };
-    let mut anybody = old();
-    assert_eq!(removed(&anybody), Ok(()));
-    anybody.destinations.push(anybody_else());
-    assert!(removed(&anybody).is_err());
+    let mut with_wildcard = old();
+    assert_eq!(removed(&with_wildcard), Ok(()));
+    with_wildcard.destinations.push(wildcard_destination());
+    assert!(removed(&with_wildcard).is_err());
     for name in ["exchange", "allowlisted"] {
         let scope = Scope { destinations: [label(name)].into(), ..Scope::default() };
         let named = policy([scoped("z-no", scope, RuleEffect::Forbid)]);
@@ -204,19 +204,19 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
 fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     let mut old = policy([]);
     let token = admit(&mut old, "usdc", "0xab");
-    for (least, closed, is_tighter) in [(1, true, true), (2, false, false)] {
+    for (min_sweep, closed, is_tighter) in [(1, true, true), (2, false, false)] {
         let mut new = old.clone();
         let changed = new.tokens.0.get_mut(&token).expect("admitted");
-        changed.min_sweep = Amount::new(least);
+        changed.min_sweep = Amount::new(min_sweep);
         changed.closed = closed;
-        assert_eq!(new.tightens(&old).is_ok(), is_tighter, "{least}");
+        assert_eq!(new.tightens(&old).is_ok(), is_tighter, "{min_sweep}");
     }
 }
 
 /// A rule with a value threshold refuses every transfer whose value is unknown, so removing it
 /// loosens the policy even if its effect is redundant.
 #[test]
-fn a_rule_above_a_value_cannot_be_removed() {
+fn removing_a_rule_with_a_value_threshold_is_not_tighter() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
     let scope = Scope { over, ..Scope::default() };
     let above = policy([scoped("z-above", scope, RuleEffect::MakerNotChecker)]);
@@ -226,7 +226,7 @@ fn a_rule_above_a_value_cannot_be_removed() {
 }
 
 #[test]
-fn a_max_balance_keeps_the_wallet_for_the_rest() {
+fn a_tighter_max_balance_keeps_its_colder_wallet() {
     let max_balance = |max, n| {
         let [max, keep, low] = [max, 50, 0].map(Amount::new);
         let max_balance = MaxBalance { asset: LTC, max, keep, low, colder: WalletId(id(n)) };
@@ -248,9 +248,9 @@ fn a_new_max_balance_needs_a_quorum_because_it_moves_funds() {
 fn changed() -> impl Strategy<Value = (Policy, Policy)> {
     let edits = prop::collection::vec((0..12_usize, 0..4_u8, body()), 1..4);
     let removed = prop::option::of(0..3_usize);
-    (any_policy(), edits, any::<bool>(), removed).prop_map(|(mut old, edits, anybody, removed)| {
-        if anybody {
-            old.destinations.push(anybody_else());
+    (any_policy(), edits, any::<bool>(), removed).prop_map(|(mut old, edits, with_wildcard, removed)| {
+        if with_wildcard {
+            old.destinations.push(wildcard_destination());
         }
         let mut new = old.clone();
         if let Some(removed) = removed {
@@ -388,7 +388,7 @@ fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
 /// `without_unlisted_labels` removes the label from permits, and drops a permit that selected
 /// nothing else.
 #[test]
-fn a_removed_destination_leaves_the_permits_that_selected_it() {
+fn removing_a_destination_removes_its_label_from_permits() {
     let only = |labels: &[&str]| Scope {
         destinations: labels.iter().map(|name| label(name)).collect(),
         ..Scope::default()

@@ -35,7 +35,7 @@ fn invalid<T>(reason: String) -> Result<T, Refusal> {
 }
 
 /// Returns a function that prefixes a refusal with the account that caused it.
-fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
+fn for_account(account: AccountId) -> impl Fn(Refusal) -> Refusal {
     move |Refusal { code, reason }| Refusal::new(code, format!("account {account}: {reason}"))
 }
 
@@ -43,7 +43,7 @@ fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
     let mut sums = AssetAmounts::new();
     for (&account, &amount) in side {
-        let active_account = state.active_account(account).map_err(about(account))?;
+        let active_account = state.active_account(account).map_err(for_account(account))?;
         let sum = sums.entry(active_account.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
             return invalid(format!(
@@ -112,7 +112,7 @@ impl BookTransfer {
 
 /// Refuses a zero amount, and a restricted account, whose funds compliance withholds from its
 /// client.
-fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
+fn check_leg(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
@@ -125,7 +125,7 @@ fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
 /// Funds that are locked, frozen, held or needed to cover our Lightning node can't be debited,
 /// because the credited account could withdraw them. For the same reason, the client must be
 /// allowed to withdraw.
-fn take(
+fn debit_account(
     state: &State,
     account: AccountId,
     amount: Amount,
@@ -133,7 +133,7 @@ fn take(
     now: Timestamp,
 ) -> DecisionResult {
     let active_account = state.active_account(account)?;
-    check_part(active_account, amount)?;
+    check_leg(active_account, amount)?;
     state.freezes.check_client(active_account.client)?;
     clients::check_request(state, active_account.client, now)?;
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
@@ -144,9 +144,9 @@ fn take(
 
 /// Decides the credit of one account. Its client must be active, so that funds can't be parked with
 /// a client whom compliance has not admitted.
-fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
+fn credit_account(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
     let active_account = state.active_account(account)?;
-    check_part(active_account, amount)?;
+    check_leg(active_account, amount)?;
     clients::check_active(state, active_account.client)?;
     state.decide_account(account, Command::BookTo { account, cause, amount })
 }
@@ -178,7 +178,7 @@ impl BookedSums {
         let taken = with_earlier(&self.taken, &book_transfer.from)?;
         let given = with_earlier(&self.given, &book_transfer.to)?;
         for (&account, &sum) in &taken {
-            take(state, account, sum, cause.clone(), now)?;
+            debit_account(state, account, sum, cause.clone(), now)?;
         }
         for (&account, &sum) in &given {
             // A credit repays an overdraft first, so two credits would both repay the same one.
@@ -189,7 +189,7 @@ impl BookedSums {
                     "an earlier book transfer covers the overdraft of {account}"
                 ));
             }
-            give(state, account, sum, cause.clone())?;
+            credit_account(state, account, sum, cause.clone())?;
         }
         self.taken.extend(taken);
         self.given.extend(given);
@@ -237,10 +237,10 @@ impl ProposalAction for BookTransfer {
         let cause =
             Cause::BookTransfer { proposal: approved.id, reference: self.reference.clone() };
         let taken = self.from.iter().map(|(&account, &amount)| {
-            take(state, account, amount, cause.clone(), approved.now).map_err(about(account))
+            debit_account(state, account, amount, cause.clone(), approved.now).map_err(for_account(account))
         });
         let given = self.to.iter().map(|(&account, &amount)| {
-            give(state, account, amount, cause.clone()).map_err(about(account))
+            credit_account(state, account, amount, cause.clone()).map_err(for_account(account))
         });
         taken.chain(given).collect()
     }

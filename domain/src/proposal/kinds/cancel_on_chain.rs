@@ -73,8 +73,8 @@ impl ProposalAction for CancelOnChain {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let message = match &self.excluded_by {
-            None => cancellation(state, self.transfer),
-            Some(foreign) => exclusion(state, self.transfer, foreign),
+            None => cancellation_message(state, self.transfer),
+            Some(foreign) => exclusion_message(state, self.transfer, foreign),
         };
         message.and(payment_under_way(state, names, self.transfer))
     }
@@ -97,7 +97,7 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
         let skipped = AccountNoncesSkipped { from: request.sender(), next };
         events = events.and(state.decide_wallet(wallet, wallet::Command::SkipNonces(skipped))?);
     }
-    Ok(events.and(payment::burn_all(state, transfer, &reason)?))
+    Ok(events.and(payment::void_all_proposals(state, transfer, &reason)?))
 }
 
 impl ForeignTransaction {
@@ -133,7 +133,7 @@ impl ForeignTransaction {
 }
 
 /// Builds the approval message for an ordinary cancellation, including its highest fee.
-fn cancellation(state: &State, id: TransferId) -> Message {
+fn cancellation_message(state: &State, id: TransferId) -> Message {
     let message = Message::default()
         .field("GIVE UP", "a payment under way, by a transaction that makes it impossible")
         .field(
@@ -157,7 +157,7 @@ fn cancellation(state: &State, id: TransferId) -> Message {
 ///
 /// It tells approvers to verify everything with their own node. A compromised server could lie, and
 /// if the payment still confirms, it can be made twice.
-fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Message {
+fn exclusion_message(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Message {
     let request = state.transfer(id).request();
     let wallet = request.and_then(|request| state.active_wallet(request.intent.wallet).ok());
     let balance = wallet.and_then(|wallet| wallet.funds.balance().ok());

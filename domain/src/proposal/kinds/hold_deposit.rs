@@ -33,7 +33,7 @@ impl ProposalAction for HoldDeposit {
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        screening::check_listed(state, &self.to)?;
+        screening::check_not_sanctioned(state, &self.to)?;
         let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
         if matches!(deposit, Some(Deposit::PendingScreening { .. })) {

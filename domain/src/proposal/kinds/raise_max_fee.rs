@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Amount, Intent, TransferId,
-    decision::{holds, judge_again},
+    decision::{holds, reevaluate},
     transfer::{self, MaxFeeRaised},
     wallet::{self, ReservationRaised},
 };
@@ -39,7 +39,7 @@ impl ProposalAction for RaiseMaxFee {
         let request = state.request(self.transfer)?;
         state.decide_transfer(self.transfer, self.command(if_approved))?;
         let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
-        judge_again(state, &raised_intent, request)?.allowed().map(drop)
+        reevaluate(state, &raised_intent, request)?.allowed().map(drop)
     }
 
     /// Increases the account's hold and the wallet's reservation, unless the fee is subtracted from
@@ -57,7 +57,7 @@ impl ProposalAction for RaiseMaxFee {
         if wallet.network.funds().has_utxos() || !wallet.funds.is_reserved(id) {
             return Ok(events);
         }
-        let raise = wallet::Command::RaiseNonce(ReservationRaised { transfer: id, sums });
+        let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer: id, sums });
         Ok(events.and(state.decide_wallet(intent.wallet, raise)?))
     }
 

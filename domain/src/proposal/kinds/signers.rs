@@ -5,7 +5,7 @@
 
 use super::prelude::*;
 use crate::{
-    approval_message::governance::{cosignatures, describe_running},
+    approval_message::governance::{cosignatures, describe_build},
     decision::signers::enroll,
     governance::{Command, Enrollment, SignerChange, SignerConnectivity, SignersChanged},
     key::Key,
@@ -22,7 +22,7 @@ impl ProposalAction for SignerChange {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let mut message = match self {
-            Self::Enroll(enrollment) => enrolled(enrollment),
+            Self::Enroll(enrollment) => enrollment_message(enrollment),
             Self::Retire { signer } => Message::default()
                 .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
                 .field("Signer:", names.id(LabelTarget::Signer(*signer))),
@@ -69,7 +69,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
 }
 
 /// Builds the approval message for enrolling a signer.
-fn enrolled(enrollment: &Enrollment) -> Message {
+fn enrollment_message(enrollment: &Enrollment) -> Message {
     let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
     let (title, witness_key) = match link {
         SignerConnectivity::Connected { witness_key } => {
@@ -86,5 +86,5 @@ fn enrolled(enrollment: &Enrollment) -> Message {
         .fields("Cosigns with:", witness_key)
         .field("Sealed to:", sealing_key)
         .fields("Known as:", label)
-        .fields("Says it runs:", running.as_ref().map(describe_running))
+        .fields("Says it runs:", running.as_ref().map(describe_build))
 }

@@ -16,7 +16,7 @@ use crate::{
 use uuid::Uuid;
 
 /// The proposal that approves a cancellation or a higher max fee.
-const QUESTION: ProposalId = ProposalId(Uuid::from_u128(77));
+const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(77));
 /// The max fee of both the payment and a cancellation.
 const MAX_FEE: Amount = Amount::new(10);
 
@@ -69,7 +69,7 @@ fn canceled_on_chain(attempt: u32, fee: u128) -> CanceledOnChain {
 }
 
 fn cancellation_approved() -> CancellationApproved {
-    CancellationApproved { proposal: QUESTION }
+    CancellationApproved { proposal: PROPOSAL }
 }
 
 /// The history of a payment of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
@@ -107,7 +107,7 @@ fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<Transfer
 }
 
 #[test]
-fn a_replacement_outbids_all_that_it_replaces_within_the_max_fee() {
+fn a_replacement_pays_more_than_every_signed_attempt_within_the_max_fee() {
     let next = |number, fee| Command::Authorize(attempt(number, fee));
     assert_eq!(when_stuck(next(2, 4), vec![]), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 5), vec![]), Err(ErrorCode::AttemptState));
@@ -234,7 +234,7 @@ fn a_payment_is_confirmed_together_with_its_child() {
 /// The originally approved max fee stays available through `approved()`.
 #[test]
 fn a_raised_max_fee_applies_at_once() {
-    let raise = |max_fee| MaxFeeRaised { proposal: QUESTION, max_fee: Amount::new(max_fee) };
+    let raise = |max_fee| MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(max_fee) };
     let command = |max_fee| Command::RaiseMaxFee(raise(max_fee));
     assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(command(20), vec![]), Ok(vec![raise(20).into()]));

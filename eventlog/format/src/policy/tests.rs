@@ -89,10 +89,10 @@ fn a_checkpoint_needs_both_log_signatures_and_enough_witnesses() {
     let verifiers = [&first, &second, &third].map(|key| key.verifier().clone()).to_vec();
     let policy = WitnessPolicy::majority(log().verifier(), verifiers, 2).unwrap();
 
-    let counting = policy.witnessed_checkpoint(&note(&[&first, &second])).unwrap();
-    assert_eq!((counting.origin(), counting.head()), ("log.test/1", head()));
+    let witnessed = policy.witnessed_checkpoint(&note(&[&first, &second])).unwrap();
+    assert_eq!((witnessed.origin(), witnessed.head()), ("log.test/1", head()));
     let names: Vec<_> =
-        counting.cosigners().iter().map(|cosigner| (cosigner.name.as_str(), cosigner.at)).collect();
+        witnessed.cosigners().iter().map(|cosigner| (cosigner.name.as_str(), cosigner.at)).collect();
     assert_eq!(names, [("witness.test/1", 1001), ("witness.test/2", 1001)]);
 
     let few = policy.witnessed_checkpoint(&note(&[&second])).unwrap_err();
@@ -100,9 +100,9 @@ fn a_checkpoint_needs_both_log_signatures_and_enough_witnesses() {
     assert_eq!(few, WitnessedCheckpointError::TooFew { cosigners });
 
     // An unknown witness neither counts nor makes the note invalid.
-    let stranger = witness(9);
-    assert!(policy.witnessed_checkpoint(&note(&[&first, &stranger])).is_err());
-    assert!(policy.witnessed_checkpoint(&note(&[&first, &stranger, &third])).is_ok());
+    let unknown_witness = witness(9);
+    assert!(policy.witnessed_checkpoint(&note(&[&first, &unknown_witness])).is_err());
+    assert!(policy.witnessed_checkpoint(&note(&[&first, &unknown_witness, &third])).is_ok());
 }
 
 #[test]
@@ -164,12 +164,12 @@ fn an_invalid_signature_of_a_known_witness_invalidates_the_note() {
         2,
     )
     .unwrap();
-    let mut spoilt = note(&[&first, &second]);
-    let false_line =
+    let mut corrupted = note(&[&first, &second]);
+    let forged_line =
         NoteSignature::new(third.verifier().name(), third.verifier().id(), vec![7; 72]);
-    spoilt.add(false_line).unwrap();
+    corrupted.add(forged_line).unwrap();
     assert!(
-        matches!(policy.witnessed_checkpoint(&spoilt), Err(WitnessedCheckpointError::Wrong(wrong)) if wrong.name == name("witness.test/3"))
+        matches!(policy.witnessed_checkpoint(&corrupted), Err(WitnessedCheckpointError::Wrong(wrong)) if wrong.name == name("witness.test/3"))
     );
 }
 

@@ -225,7 +225,7 @@ const EDGES: [u64; 13] =
     [1, 2, 254, 255, 256, 257, 511, 512, 513, 65_535, 65_536, 65_537, 65_536 + 256 + 1];
 
 #[test]
-fn proofs_verify_at_the_limits_of_tiles() {
+fn proofs_verify_at_tile_boundaries() {
     let leaves = leaves(EDGES[12]);
     let mut stored = Stored::new(&[]);
     let mut heads = Vec::new();
@@ -289,7 +289,7 @@ fn tiles_match_the_specification() {
 }
 
 #[test]
-fn a_tile_has_one_spelling() {
+fn tile_paths_are_canonical() {
     for (tile, text) in [
         (Tile { level: 0, index: 0, width: 256 }, "0/000"),
         (Tile { level: 3, index: 1_234_067, width: 256 }, "3/x001/x234/067"),
@@ -334,10 +334,10 @@ fn leaves_and_sizes_outside_the_tree_are_refused() {
     assert_eq!(prove_consistency(0, 5, &tiles), Ok(Vec::new()));
     assert_eq!(prove_consistency(5, 5, &tiles), Ok(Vec::new()));
     assert_eq!((inclusion_tiles(5, 5), consistency_tiles(6, 5)), (Vec::new(), Vec::new()));
-    let lie = TreeHead { size: 0, root: Digest::ZERO };
+    let invalid_empty = TreeHead { size: 0, root: Digest::ZERO };
     let single = TreeHead { size: 1, root: leaf_hash(b"") };
-    verify_consistency(lie, single, &[]).unwrap_err();
-    verify_consistency(TreeHead::EMPTY, lie, &[]).unwrap_err();
+    verify_consistency(invalid_empty, single, &[]).unwrap_err();
+    verify_consistency(TreeHead::EMPTY, invalid_empty, &[]).unwrap_err();
     verify_consistency(TreeHead::EMPTY, single, &[]).unwrap();
 }
 

@@ -14,7 +14,7 @@ use crate::stand_in::{Fault, ProtocolStandIn};
 use crate::{keyed, open};
 
 /// Asserts that the append failed because the log has stopped, and returns the reason.
-fn stopped(result: &Result<strongroom_store::Appended, AppendError>) -> &str {
+fn expect_stopped(result: &Result<strongroom_store::Appended, AppendError>) -> &str {
     let Err(AppendError::Stopped { reason }) = result else { panic!("{result:?}") };
     reason
 }
@@ -41,7 +41,7 @@ async fn an_append_whose_response_is_lost_is_written_once_and_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_refusal_whose_response_is_lost_is_kept_once() {
+async fn a_refusal_whose_response_is_lost_is_stored_once() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     server.fail_next(&[Fault::ResponseLost]);
@@ -75,7 +75,7 @@ async fn an_append_without_a_response_is_stored_with_its_outcome() {
 /// Once the retries run out, the log stays stopped even if the server returns. Opening it while the
 /// server is down fails as unavailable.
 #[tokio::test]
-async fn a_server_that_is_gone_for_good_stops_the_log() {
+async fn exhausted_retries_stop_the_log() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -85,29 +85,29 @@ async fn a_server_that_is_gone_for_good_stops_the_log() {
     let unread = log.read_from(strongroom_store::Position::FIRST, 1).await;
     assert!(matches!(unread, Err(ReadError::Unavailable { .. })), "{unread:?}");
     assert_eq!(log.stop_reason(), None);
-    let reason = stopped(&log.append(append_after(log.head(), &["a"])).await).to_owned();
+    let reason = expect_stopped(&log.append(append_after(log.head(), &["a"])).await).to_owned();
     // The URL allows 4 retries.
     assert!(reason.contains("after 5 attempts"), "{reason}");
     assert_eq!(log.stop_reason(), Some(reason.clone()));
-    assert_eq!(stopped(&log.append(append_after(log.head(), &["b"])).await), reason);
+    assert_eq!(expect_stopped(&log.append(append_after(log.head(), &["b"])).await), reason);
     let refused = KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await.map(|_| ());
     assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
-    server.link.put_up();
+    server.link.bring_up();
     // The log stays stopped, because only reopening it establishes what was stored.
-    stopped(&log.append(append_after(log.head(), &["a"])).await);
+    expect_stopped(&log.append(append_after(log.head(), &["a"])).await);
     assert!(matches!(subscription.next_batch().await, Err(ReadError::Closed)));
     assert_eq!(verify(&open(&server, "ledger").await).await.len(), 1);
 }
 
 /// Opening a log fences every instance that opened it earlier.
 #[tokio::test]
-async fn a_second_server_on_a_log_stops_the_first() {
+async fn a_second_writer_fences_the_first() {
     let server = ProtocolStandIn::start().await;
     let old = open(&server, "ledger").await;
     old.append(append_after(old.head(), &["a"])).await.unwrap();
     let new = open(&server, "ledger").await;
     let refusal = old.append(keyed(Append::default(), "k")).await;
-    assert!(stopped(&refusal).contains("another program wrote to it"), "{refusal:?}");
+    assert!(expect_stopped(&refusal).contains("another program wrote to it"), "{refusal:?}");
     let old = open(&server, "ledger").await;
     let newest = open(&server, "ledger").await;
     newest.append(append_after(newest.head(), &["a"])).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_second_server_on_a_log_stops_the_first() {
         // Use a different entry, because KurrentDB would treat an identical one as an idempotent
         // retry.
         let fenced = behind.append(append_after(behind.head(), &["another"])).await;
-        assert!(stopped(&fenced).contains("another program wrote to it"), "{fenced:?}");
+        assert!(expect_stopped(&fenced).contains("another program wrote to it"), "{fenced:?}");
     }
     newest.append(append_after(newest.head(), &["a"])).await.unwrap();
     assert_eq!(verify(&newest).await.len(), 3);
@@ -155,7 +155,7 @@ async fn an_append_too_large_for_one_call_is_invalid() {
 }
 
 #[tokio::test]
-async fn a_follower_sends_the_log_to_the_leader() {
+async fn calls_to_a_follower_are_redirected_to_the_leader() {
     let leader = ProtocolStandIn::start().await;
     let follower = ProtocolStandIn::start().await;
     follower.follow_leader(&leader);

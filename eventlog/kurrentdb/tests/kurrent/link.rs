@@ -26,18 +26,18 @@ impl Link {
         let cuts = Arc::clone(&link.cuts);
         let down = Arc::clone(&link.down);
         tokio::spawn(async move {
-            while let Ok((near, _)) = listener.accept().await {
+            while let Ok((downstream, _)) = listener.accept().await {
                 if down.load(Ordering::SeqCst) {
                     continue;
                 }
                 let mut cut = cuts.subscribe();
                 tokio::spawn(async move {
-                    let Ok(far) = TcpStream::connect(("127.0.0.1", server)).await else {
+                    let Ok(upstream) = TcpStream::connect(("127.0.0.1", server)).await else {
                         return;
                     };
-                    far.set_nodelay(true).unwrap();
+                    upstream.set_nodelay(true).unwrap();
                     tokio::select! {
-                        _ = carry(near, far) => {}
+                        _ = forward(downstream, upstream) => {}
                         _ = cut.changed() => {}
                     }
                 });
@@ -58,7 +58,7 @@ impl Link {
     }
 
     /// Resumes forwarding new connections.
-    pub(crate) fn put_up(&self) {
+    pub(crate) fn bring_up(&self) {
         self.down.store(false, Ordering::SeqCst);
     }
 }
@@ -67,27 +67,27 @@ impl Link {
 ///
 /// The client library leaves Nagle's algorithm on, so each call would wait 40 ms for the delayed
 /// ACK of its first packet. Setting `TCP_QUICKACK` before every read avoids that.
-async fn carry(near: TcpStream, far: TcpStream) -> std::io::Result<()> {
-    near.set_nodelay(true)?;
-    let socket = Arc::new(near);
-    let (mut from_far, mut to_far) = far.into_split();
-    let there = async {
+async fn forward(downstream: TcpStream, upstream: TcpStream) -> std::io::Result<()> {
+    downstream.set_nodelay(true)?;
+    let socket = Arc::new(downstream);
+    let (mut from_upstream, mut to_upstream) = upstream.into_split();
+    let requests = async {
         let mut bytes = vec![0; 64 * 1024];
         loop {
             socket.set_quickack(true)?;
             socket.readable().await?;
             match socket.try_read(&mut bytes) {
                 Ok(0) => return Ok(()),
-                Ok(count) => to_far.write_all(bytes.get(..count).unwrap_or_default()).await?,
+                Ok(count) => to_upstream.write_all(bytes.get(..count).unwrap_or_default()).await?,
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
         }
     };
-    let back = async {
+    let responses = async {
         let mut bytes = vec![0; 64 * 1024];
         loop {
-            let count = from_far.read(&mut bytes).await?;
+            let count = from_upstream.read(&mut bytes).await?;
             let mut rest = bytes.get(..count).unwrap_or_default();
             if rest.is_empty() {
                 return Ok(());
@@ -102,5 +102,5 @@ async fn carry(near: TcpStream, far: TcpStream) -> std::io::Result<()> {
             }
         }
     };
-    tokio::select! { ended = there => ended, ended = back => ended }
+    tokio::select! { ended = requests => ended, ended = responses => ended }
 }

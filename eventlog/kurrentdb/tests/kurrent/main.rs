@@ -49,7 +49,7 @@ fn keyed(append: Append, key: &str) -> Append {
 
 /// Skipped with a notice on stderr unless a real server is configured.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_server_conforms_if_one_is_named() {
+async fn a_real_server_conforms_if_configured() {
     let Ok(url) = std::env::var(REAL) else {
         let line = format!("NOT RUN: {REAL} is not set; KurrentDB itself was not tested\n");
         // Written directly, because the test runner captures the output of `println!`.
@@ -86,11 +86,11 @@ async fn the_log_conforms_on_the_stand_in() {
     .await;
     durable_suite(async |name: &str| open(&server, &format!("durable-{name}")).await).await;
     // A follower could return stale data.
-    assert_eq!(server.not_of_the_leader(), 0, "every call must require the leader");
+    assert_eq!(server.calls_not_requiring_leader(), 0, "every call must require the leader");
 }
 
 #[tokio::test]
-async fn the_log_conforms_with_one_append_a_batch() {
+async fn the_log_conforms_with_batch_size_one() {
     let server = ProtocolStandIn::start().await;
     let number = Cell::new(0);
     let options = StoreOptions { batch: 1, ..StoreOptions::default() };
@@ -104,7 +104,7 @@ async fn the_log_conforms_with_one_append_a_batch() {
 /// Pins the storage layout: the payload is the event's data, and the encoded entry is the first
 /// line of its custom metadata. The event ID is derived from the event's bytes.
 #[tokio::test]
-async fn an_entry_is_an_event_with_its_line_as_metadata() {
+async fn an_entry_is_stored_as_event_metadata() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -125,7 +125,7 @@ async fn an_entry_is_an_event_with_its_line_as_metadata() {
 }
 
 #[tokio::test]
-async fn an_audit_shows_what_the_server_has_while_the_log_is_written() {
+async fn an_audit_reads_the_log_while_it_is_written() {
     let server = ProtocolStandIn::start().await;
     let mut audit = KurrentAudit::open(&server.url("ledger"), &StoreOptions::default()).unwrap();
     assert_eq!(audit.head().await.unwrap().position.get(), 0);
@@ -142,7 +142,7 @@ async fn an_audit_shows_what_the_server_has_while_the_log_is_written() {
 
 /// An ordinary KurrentDB client can subscribe to the log's stream.
 #[tokio::test]
-async fn another_program_can_follow_the_log() {
+async fn an_external_client_can_subscribe_to_the_log() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
@@ -153,9 +153,9 @@ async fn another_program_can_follow_the_log() {
     for revision in 0..2 {
         assert_eq!(events.next().await.unwrap().get_original_event().revision, revision);
     }
-    let coming = log.append(append_after(log.head(), &["a"]));
+    let pending = log.append(append_after(log.head(), &["a"]));
     let event = events.next().await.unwrap();
-    coming.await.unwrap();
+    pending.await.unwrap();
     let record = verify(&log).await.pop().unwrap();
     assert_eq!(event.get_original_event().custom_metadata, record.bytes);
 }

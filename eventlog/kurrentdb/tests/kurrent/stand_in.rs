@@ -69,7 +69,7 @@ struct State {
     appends: usize,
     /// Maximum size of an append in bytes, or 0 for no limit.
     max_bytes: usize,
-    not_of_the_leader: usize,
+    calls_not_requiring_leader: usize,
     /// The leader's port, if this is a follower.
     leader: Option<u16>,
     /// The expected `authorization` header.
@@ -124,12 +124,12 @@ impl ProtocolStandIn {
     }
 
     /// The number of reads and appends that lacked the `requires-leader` header.
-    pub(crate) fn not_of_the_leader(&self) -> usize {
-        self.state().not_of_the_leader
+    pub(crate) fn calls_not_requiring_leader(&self) -> usize {
+        self.state().calls_not_requiring_leader
     }
 
     /// Requires this `authorization` header on all further reads and appends.
-    pub(crate) fn demand_login(&self, login: &str) {
+    pub(crate) fn require_login(&self, login: &str) {
         self.state().login = Some(login.to_owned());
     }
 
@@ -172,11 +172,11 @@ impl ProtocolStandIn {
 
     /// Writes a stream's metadata, as an administrator can.
     pub(crate) fn set_metadata(&self, stream: &str, json: &str) {
-        self.write_as_another(&format!("$${stream}"), "$metadata", json.as_bytes());
+        self.write_foreign_event(&format!("$${stream}"), "$metadata", json.as_bytes());
     }
 
     /// Appends an event as another client would, without an expected revision.
-    pub(crate) fn write_as_another(&self, stream: &str, r#type: &str, data: &[u8]) {
+    pub(crate) fn write_foreign_event(&self, stream: &str, r#type: &str, data: &[u8]) {
         let mut state = self.state();
         let stored = state.streams.entry(stream.to_owned()).or_default();
         let metadata = HashMap::from([("type".to_owned(), r#type.to_owned())]);
@@ -190,7 +190,7 @@ impl ProtocolStandIn {
         let requires_leader =
             request.headers().get("requires-leader").is_some_and(|value| value == "true");
         let login = request.headers().get("authorization").and_then(|value| value.to_str().ok());
-        let denied = self.state().login.as_deref().is_some_and(|demanded| login != Some(demanded));
+        let denied = self.state().login.as_deref().is_some_and(|required| login != Some(required));
         match request.uri().path() {
             "/event_store.client.streams.Streams/Append"
             | "/event_store.client.streams.Streams/Read"
@@ -199,7 +199,7 @@ impl ProtocolStandIn {
                 Status::unauthenticated("Unauthenticated").into_http()
             }
             "/event_store.client.streams.Streams/Append" => {
-                self.state().not_of_the_leader += usize::from(!requires_leader);
+                self.state().calls_not_requiring_leader += usize::from(!requires_leader);
                 let append = service_fn(move |request: Request<Streaming<AppendReq>>| {
                     let server = server.clone();
                     async move { server.append(request.into_inner()).await.map(Response::new) }
@@ -208,7 +208,7 @@ impl ProtocolStandIn {
                 Grpc::new(codec).client_streaming(append, request).await
             }
             "/event_store.client.streams.Streams/Read" => {
-                self.state().not_of_the_leader += usize::from(!requires_leader);
+                self.state().calls_not_requiring_leader += usize::from(!requires_leader);
                 let read = service_fn(move |request: Request<ReadReq>| {
                     let server = server.clone();
                     async move { server.read(request.into_inner()).map(Response::new) }
@@ -349,10 +349,10 @@ impl State {
         let bytes: usize =
             events.iter().map(|event| event.data.len() + event.custom_metadata.len()).sum();
         if self.max_bytes > 0 && bytes > self.max_bytes {
-            let words = format!("Maximum Append Size of {} Exceeded.", self.max_bytes);
+            let message = format!("Maximum Append Size of {} Exceeded.", self.max_bytes);
             return Err(server_error(
                 Code::InvalidArgument,
-                &words,
+                &message,
                 "maximum-append-size-exceeded",
             ));
         }
@@ -475,8 +475,8 @@ impl StoredStream {
         if !self.tombstone {
             return Ok(());
         }
-        let words = format!("Event stream '{stream}' is deleted.");
-        Err(server_error(Code::FailedPrecondition, &words, "stream-deleted"))
+        let message = format!("Event stream '{stream}' is deleted.");
+        Err(server_error(Code::FailedPrecondition, &message, "stream-deleted"))
     }
 }
 
@@ -494,8 +494,8 @@ fn stream_name(stream: Option<StreamIdentifier>) -> Result<String, Status> {
 }
 
 /// Builds an error as KurrentDB does. The client library identifies it by the `exception` trailer.
-fn server_error(code: Code, words: &str, exception: &str) -> Status {
+fn server_error(code: Code, message: &str, exception: &str) -> Status {
     let mut metadata = MetadataMap::new();
     metadata.insert("exception", exception.parse().unwrap());
-    Status::with_metadata(code, words, metadata)
+    Status::with_metadata(code, message, metadata)
 }

@@ -41,7 +41,7 @@ async fn read_error(log: &KurrentLog) -> ReadError {
 }
 
 #[tokio::test]
-async fn a_hole_is_a_gap() {
+async fn a_removed_event_is_reported_as_a_gap() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
     server.tamper("ledger", |events| drop(events.remove(3)));
@@ -54,7 +54,7 @@ async fn a_hole_is_a_gap() {
 }
 
 #[tokio::test]
-async fn every_part_of_an_event_that_is_changed_is_noticed() {
+async fn tampering_with_any_part_of_an_event_is_detected() {
     let changes: [fn(&mut Recorded); 6] = [
         |event| event.data[3] ^= 1,
         |event| event.custom_metadata[20] ^= 1,
@@ -77,7 +77,7 @@ async fn every_part_of_an_event_that_is_changed_is_noticed() {
 }
 
 #[tokio::test]
-async fn outcomes_that_are_changed_are_noticed() {
+async fn tampered_outcomes_are_detected() {
     let change = |event: &mut Recorded| {
         let bytes = if event.custom_metadata.is_empty() {
             &mut event.data
@@ -102,7 +102,7 @@ async fn outcomes_that_are_changed_are_noticed() {
 
 /// An open log detects truncation when it reads. On reopening, the stored refusals reveal it.
 #[tokio::test]
-async fn a_truncated_log_is_noticed() {
+async fn a_truncated_log_is_detected() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
     server.tamper("ledger", |events| drop(events.pop()));
@@ -113,10 +113,10 @@ async fn a_truncated_log_is_noticed() {
 }
 
 #[tokio::test]
-async fn another_program_that_writes_to_the_stream_stops_the_log() {
+async fn a_foreign_write_to_the_stream_stops_the_log() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.write_as_another("ledger", "something", b"{}");
+    server.write_foreign_event("ledger", "something", b"{}");
     let refused = log.append(append_after(log.head(), &["c"])).await;
     let Err(AppendError::Stopped { reason }) = refused else { panic!("{refused:?}") };
     assert!(reason.contains("has revision 8, but revision 7 was expected"), "{reason}");
@@ -145,7 +145,7 @@ async fn a_tombstone_is_tampering() {
 
 /// Stream metadata that lets KurrentDB discard events is rejected. Other metadata is accepted.
 #[tokio::test]
-async fn a_stream_that_the_server_may_cut_is_refused() {
+async fn a_stream_with_retention_limits_is_refused() {
     for (stream, metadata) in [
         ("ledger", r#"{"$maxCount":2}"#),
         ("ledger", r#"{"$maxAge":60,"$acl":{}}"#),

@@ -9,14 +9,14 @@ use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 
 /// The timings of one round.
 #[derive(Default)]
-pub(crate) struct Done {
+pub(crate) struct Timings {
     /// Wall-clock time from the first request to the last response.
     pub(crate) spent: Duration,
     /// Latency of each operation.
     pub(crate) taken: Vec<Duration>,
 }
 
-impl Done {
+impl Timings {
     /// Operations per second.
     #[expect(clippy::float_arithmetic, clippy::cast_precision_loss, reason = "a rate")]
     pub(crate) fn rate(&self) -> f64 {
@@ -31,7 +31,7 @@ pub(crate) async fn write(
     writers: usize,
     appends: usize,
     length: Duration,
-) -> Done {
+) -> Timings {
     let shared = Arc::new(Shared::new(Arc::clone(log)));
     let start = Instant::now();
     let until = start + length;
@@ -41,7 +41,7 @@ pub(crate) async fn write(
     for task in tasks.collect::<Vec<_>>() {
         taken.extend(task.await.unwrap());
     }
-    Done { spent: start.elapsed(), taken }
+    Timings { spent: start.elapsed(), taken }
 }
 
 /// Makes up to `most` sequential appends before the deadline, and returns their latencies.

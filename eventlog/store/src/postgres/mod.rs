@@ -117,8 +117,8 @@ impl AppendLog for PostgresLog {
         self.queue.stop_reason()
     }
 
-    fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
-        Box::pin(self.reading.readers.run(|db| Box::pin(query::commits_alone(db))))
+    fn commits_without_replica(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
+        Box::pin(self.reading.readers.run(|db| Box::pin(query::commits_without_replica(db))))
     }
 }
 

@@ -46,18 +46,18 @@ pub(crate) fn check(checked: &CheckedAppend) -> Result<(), AppendError> {
 fn nesting_depth(json: &[u8]) -> usize {
     let mut current_depth = 0_usize;
     let mut max_depth = 0;
-    let mut in_text = false;
+    let mut in_string = false;
     let mut escaped = false;
     for byte in json {
         match byte {
             _ if escaped => escaped = false,
-            b'\\' if in_text => escaped = true,
-            b'"' => in_text = !in_text,
-            b'[' | b'{' if !in_text => {
+            b'\\' if in_string => escaped = true,
+            b'"' => in_string = !in_string,
+            b'[' | b'{' if !in_string => {
                 current_depth += 1;
                 max_depth = max_depth.max(current_depth);
             }
-            b']' | b'}' if !in_text => current_depth = current_depth.saturating_sub(1),
+            b']' | b'}' if !in_string => current_depth = current_depth.saturating_sub(1),
             _ => {}
         }
     }

@@ -41,10 +41,10 @@ pub(crate) async fn rows_from(
     let page_bytes = i64::try_from(PAGE_BYTES).unwrap_or(i64::MAX);
     let query = sqlx::query_as(SELECT_PAGE).bind(page_rows(limit)).bind(page_bytes).bind(from);
     let selected: Vec<(i64, Vec<u8>, String, i64)> = query.fetch_all(db).await?;
-    let mut page = RawPage { rows: Vec::with_capacity(selected.len()), is_cut: false };
+    let mut page = RawPage { rows: Vec::with_capacity(selected.len()), hit_byte_limit: false };
     for (stored_position, entry, payload, bytes_so_far) in selected {
         page.rows.push(RawRow { stored_position, entry, payload: payload.into_bytes() });
-        page.is_cut = bytes_so_far > page_bytes;
+        page.hit_byte_limit = bytes_so_far > page_bytes;
     }
     Ok(page)
 }
@@ -76,7 +76,7 @@ pub(crate) async fn outcome(
 }
 
 /// Returns `true` if no synchronous standby is configured.
-pub(crate) async fn commits_alone(db: &mut PgConnection) -> Result<bool, ReadError> {
+pub(crate) async fn commits_without_replica(db: &mut PgConnection) -> Result<bool, ReadError> {
     let sql = "SELECT current_setting('synchronous_standby_names') = ''";
     Ok(sqlx::query_scalar(sql).fetch_one(db).await?)
 }

@@ -57,7 +57,7 @@ enum WriterError {
         "PostgreSQL didn't respond within a minute, so the last appends may or may not have been \
         stored"
     )]
-    Silent(#[from] Elapsed),
+    Timeout(#[from] Elapsed),
     #[error(
         "another server writes to this log now: the database's head or fencing token differs \
         from ours"

@@ -52,7 +52,7 @@ pub(crate) fn rows_from(db: &Connection, from: i64, limit: usize) -> Result<RawP
         bytes += row.entry.len() + row.payload.len();
         rows.push(row);
     }
-    Ok(RawPage { rows, is_cut: bytes > PAGE_BYTES })
+    Ok(RawPage { rows, hit_byte_limit: bytes > PAGE_BYTES })
 }
 
 /// Returns a page of verified records. Fails as corrupt if a page that isn't full ends before

@@ -21,11 +21,11 @@ use crate::read::ReadError;
 use crate::sqlite::audit::SqliteAudit;
 
 /// A temporary directory holding one log.
-struct Place {
+struct LogDir {
     directory: TempDir,
 }
 
-impl Place {
+impl LogDir {
     fn new() -> Self {
         Self { directory: tempfile::tempdir().unwrap() }
     }
@@ -39,7 +39,7 @@ impl Place {
     }
 
     /// Writes six entries and closes the log.
-    fn with_six(&self) {
+    fn write_six_entries(&self) {
         let log = self.open();
         let append = || {
             for _ in 0..2 {
@@ -64,19 +64,19 @@ fn at(position: u64) -> Position {
 
 #[test]
 fn a_log_has_one_writer() {
-    let place = Place::new();
-    let log = place.open();
-    let second = SqliteLog::open(place.path());
+    let dir = LogDir::new();
+    let log = dir.open();
+    let second = SqliteLog::open(dir.path());
     assert!(matches!(second, Err(OpenError::Locked { .. })));
     drop(log);
-    place.open();
+    dir.open();
 }
 
 #[tokio::test]
 async fn a_reopened_log_continues_after_its_last_entry() {
-    let place = Place::new();
-    place.with_six();
-    let log = place.open();
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    let log = dir.open();
     assert_eq!(log.head().position, at(6));
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify(&log).await.len(), 7);
@@ -85,9 +85,9 @@ async fn a_reopened_log_continues_after_its_last_entry() {
 
 #[test]
 fn entries_cannot_be_changed_or_removed_by_accident() {
-    let place = Place::new();
-    place.with_six();
-    let raw = Connection::open(place.path()).unwrap();
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    let raw = Connection::open(dir.path()).unwrap();
     raw.execute_batch("PRAGMA recursive_triggers = ON").unwrap();
     for sql in [
         "UPDATE entries SET payload = x'00' WHERE position = 2",
@@ -101,96 +101,96 @@ fn entries_cannot_be_changed_or_removed_by_accident() {
 
 /// Tampers with a six-entry log using `sql`. Returns the errors from reopening, reading and
 /// auditing it, in that order.
-async fn verdicts(sql: &str) -> [ReadError; 3] {
-    let place = Place::new();
+async fn tampering_errors(sql: &str) -> [ReadError; 3] {
+    let dir = LogDir::new();
     let log = {
-        place.with_six();
-        place.open()
+        dir.write_six_entries();
+        dir.open()
     };
-    place.tamper(sql);
+    dir.tamper(sql);
     let page = log.read_from(at(1), 10).await.unwrap_err();
     drop(log);
-    let Err(OpenError::Corrupt(opening)) = SqliteLog::open(place.path()) else {
+    let Err(OpenError::Corrupt(opening)) = SqliteLog::open(dir.path()) else {
         panic!("a corrupt log is not opened: {sql}");
     };
-    let audit = SqliteAudit::open_read_only(place.path()).unwrap().verify_all().unwrap_err();
+    let audit = SqliteAudit::open_read_only(dir.path()).unwrap().verify_all().unwrap_err();
     [opening, page, audit]
 }
 
 #[tokio::test]
-async fn a_missing_entry_is_found() {
+async fn a_missing_entry_is_detected() {
     let gap = ReadError::Chain(ChainError::Gap { expected: at(3), actual: at(4) });
-    let verdicts = verdicts("DELETE FROM entries WHERE position = 3").await;
-    assert_eq!(verdicts, [gap.clone(), gap.clone(), gap]);
+    let tampering_errors = tampering_errors("DELETE FROM entries WHERE position = 3").await;
+    assert_eq!(tampering_errors, [gap.clone(), gap.clone(), gap]);
 }
 
 #[tokio::test]
-async fn a_missing_end_is_found() {
-    let verdicts = verdicts("DELETE FROM entries WHERE position = 6").await;
+async fn truncation_is_detected() {
+    let tampering_errors = tampering_errors("DELETE FROM entries WHERE position = 6").await;
     // The audit reports the last entry present rather than the missing one.
-    for (verdict, expected) in verdicts.into_iter().zip([6, 6, 5]) {
-        assert!(matches!(verdict, ReadError::Corrupt { position, .. } if position == at(expected)));
+    for (error, expected) in tampering_errors.into_iter().zip([6, 6, 5]) {
+        assert!(matches!(error, ReadError::Corrupt { position, .. } if position == at(expected)));
     }
 }
 
 #[tokio::test]
-async fn a_changed_payload_is_found() {
-    for verdict in verdicts("UPDATE entries SET payload = x'5b315d' WHERE position = 5").await {
-        let ReadError::Chain(ChainError::PayloadMismatch { position, .. }) = verdict else {
-            panic!("{verdict}");
+async fn a_changed_payload_is_detected() {
+    for error in tampering_errors("UPDATE entries SET payload = x'5b315d' WHERE position = 5").await {
+        let ReadError::Chain(ChainError::PayloadMismatch { position, .. }) = error else {
+            panic!("{error}");
         };
         assert_eq!(position, at(5));
     }
 }
 
 #[tokio::test]
-async fn a_changed_entry_is_found() {
+async fn a_changed_entry_is_detected() {
     let sql = "UPDATE entries SET entry = CAST(replace(CAST(entry AS TEXT), 'user:test',
                'user:evil') AS BLOB) WHERE position = 4";
-    for verdict in verdicts(sql).await {
-        let ReadError::Chain(ChainError::PrevMismatch { position, .. }) = verdict else {
-            panic!("{verdict}");
+    for error in tampering_errors(sql).await {
+        let ReadError::Chain(ChainError::PrevMismatch { position, .. }) = error else {
+            panic!("{error}");
         };
         assert_eq!(position, at(5));
     }
 }
 
 #[tokio::test]
-async fn swapped_entries_are_found() {
+async fn swapped_entries_are_detected() {
     let sql = "UPDATE entries SET position = 99 WHERE position = 2;
                UPDATE entries SET position = 2 WHERE position = 3;
                UPDATE entries SET position = 3 WHERE position = 99;";
-    let [opening, page, audit] = verdicts(sql).await;
-    for verdict in [opening, page] {
-        assert!(matches!(verdict, ReadError::Corrupt { position, .. } if position == at(2)));
+    let [opening, page, audit] = tampering_errors(sql).await;
+    for error in [opening, page] {
+        assert!(matches!(error, ReadError::Corrupt { position, .. } if position == at(2)));
     }
     let gap = ChainError::Gap { expected: at(2), actual: at(3) };
     assert_eq!(audit, ReadError::Chain(gap));
 }
 
 #[test]
-fn a_head_that_does_not_match_and_an_added_entry_are_found() {
+fn a_wrong_head_or_an_extra_entry_is_detected() {
     for sql in [
         "UPDATE head SET leaf = zeroblob(32)",
         "UPDATE head SET position = 5",
         "INSERT INTO entries SELECT 7, entry, payload FROM entries WHERE position = 6",
     ] {
-        let place = Place::new();
-        place.with_six();
-        place.tamper(sql);
-        let opened = SqliteLog::open(place.path()).map(drop);
+        let dir = LogDir::new();
+        dir.write_six_entries();
+        dir.tamper(sql);
+        let opened = SqliteLog::open(dir.path()).map(drop);
         assert!(matches!(opened, Err(OpenError::Corrupt(_))), "{sql}: {opened:?}");
-        let mut audit = SqliteAudit::open_read_only(place.path()).unwrap();
+        let mut audit = SqliteAudit::open_read_only(dir.path()).unwrap();
         assert!(audit.verify_all().is_err(), "{sql}");
     }
 }
 
 #[tokio::test]
-async fn a_log_that_failed_once_has_stopped_for_good() {
-    let place = Place::new();
-    let log = place.open();
+async fn a_failed_write_stops_the_log_until_it_is_reopened() {
+    let dir = LogDir::new();
+    let log = dir.open();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    let raw = Connection::open(place.path()).unwrap();
+    let raw = Connection::open(dir.path()).unwrap();
     let trigger = "CREATE TRIGGER full BEFORE INSERT ON entries
                    BEGIN SELECT RAISE(ABORT, 'the disk is gone'); END";
     raw.execute_batch(trigger).unwrap();
@@ -203,19 +203,19 @@ async fn a_log_that_failed_once_has_stopped_for_good() {
     assert_eq!(log.read_from(at(1), 10).await.unwrap().len(), 1, "durable entries stay readable");
     assert_eq!(log.stop_reason(), Some(reason));
     drop((log, raw));
-    let log = place.open();
+    let log = dir.open();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
 }
 
 /// Appends until the queue is full. The caller must block the sequencer's commits from another
 /// connection. Returns the number of accepted appends and the error for the first rejected one.
-fn fill(log: &SqliteLog) -> (usize, AppendError) {
+fn fill_queue(log: &SqliteLog) -> (usize, AppendError) {
     let mut head = log.head();
     for number in 0..100 {
         let append = append_after(head, &["a"]);
         head = end_of(&append);
         // Dropping the future of an accepted append does not cancel it.
-        if let Some(Err(error)) = now(log.append(append)) {
+        if let Some(Err(error)) = poll_once(log.append(append)) {
             return (number, error);
         }
     }
@@ -223,7 +223,7 @@ fn fill(log: &SqliteLog) -> (usize, AppendError) {
 }
 
 /// Polls `future` once and returns its output if it is ready.
-fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
+fn poll_once<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     match future.as_mut().poll(&mut context) {
         std::task::Poll::Ready(response) => Some(response),
@@ -232,15 +232,15 @@ fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
 }
 
 #[tokio::test]
-async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
-    let place = Place::new();
+async fn a_full_queue_rejects_appends_and_drains_by_group_commit() {
+    let dir = LogDir::new();
     let log =
-        SqliteLog::open_with(place.path(), &StoreOptions { queue: 20, ..StoreOptions::default() })
+        SqliteLog::open_with(dir.path(), &StoreOptions { queue: 20, ..StoreOptions::default() })
             .unwrap();
-    let raw = Connection::open(place.path()).unwrap();
+    let raw = Connection::open(dir.path()).unwrap();
     // Hold SQLite's write lock, so that the sequencer cannot commit.
     raw.execute_batch("BEGIN IMMEDIATE").unwrap();
-    let (accepted, error) = fill(&log);
+    let (accepted, error) = fill_queue(&log);
     assert!(matches!(error, AppendError::Unavailable { .. }), "{error}");
     assert!(accepted >= 20);
     raw.execute_batch("ROLLBACK").unwrap();
@@ -258,11 +258,11 @@ async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
 /// Under load the sequencer pauses between commits to enlarge its batches. Closing the log during a
 /// pause must not lose queued appends.
 #[tokio::test]
-async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
-    let place = Place::new();
+async fn closing_during_a_commit_pause_flushes_the_queue() {
+    let dir = LogDir::new();
     let max_commit_pause = std::time::Duration::from_millis(50);
     let options = StoreOptions { max_commit_pause, ..StoreOptions::default() };
-    let log = SqliteLog::open_with(place.path(), &options).unwrap();
+    let log = SqliteLog::open_with(dir.path(), &options).unwrap();
     let mut head = log.head();
     for _ in 0..3 {
         let mut responses = Vec::new();
@@ -274,27 +274,27 @@ async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
         responses.swap_remove(0).await.unwrap();
     }
     drop(log);
-    assert_eq!(place.open().verify_all().unwrap(), head);
+    assert_eq!(dir.open().verify_all().unwrap(), head);
 }
 
 #[tokio::test]
-async fn a_subscription_ends_with_its_log_and_does_not_hold_it() {
-    let place = Place::new();
-    place.with_six();
-    let log = place.open();
+async fn a_subscription_ends_with_its_log_and_does_not_keep_it_locked() {
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    let log = dir.open();
     let mut subscription = log.subscribe(Position::START);
     drop(log);
-    place.open();
+    dir.open();
     assert_eq!(subscription.next_batch().await.unwrap().len(), 6);
     assert_eq!(subscription.next_batch().await, Err(ReadError::Closed));
 }
 
 #[tokio::test]
 async fn a_log_can_be_audited_and_exported_while_it_is_written() {
-    let place = Place::new();
-    place.with_six();
-    let log = place.open();
-    let mut audit = SqliteAudit::open_read_only(place.path()).unwrap();
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    let log = dir.open();
+    let mut audit = SqliteAudit::open_read_only(dir.path()).unwrap();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(audit.verify_all().unwrap(), log.head());
     assert_eq!(audit.read_from(at(7), 10).unwrap().len(), 1);
@@ -310,31 +310,31 @@ async fn a_log_can_be_audited_and_exported_while_it_is_written() {
 }
 
 #[test]
-fn a_file_that_is_no_log_is_left_alone() {
-    let place = Place::new();
-    Connection::open(place.path()).unwrap().execute_batch("CREATE TABLE other (a)").unwrap();
-    assert!(matches!(SqliteLog::open(place.path()), Err(OpenError::NotALog)));
-    assert!(matches!(SqliteAudit::open_read_only(place.path()), Err(OpenError::NotALog)));
-    std::fs::write(place.path(), b"no database at all, but long enough to be looked at").unwrap();
-    assert!(SqliteLog::open(place.path()).is_err());
-    let missing = SqliteAudit::open_read_only(place.directory.path().join("missing.db"));
+fn a_file_that_is_not_a_log_is_rejected() {
+    let dir = LogDir::new();
+    Connection::open(dir.path()).unwrap().execute_batch("CREATE TABLE other (a)").unwrap();
+    assert!(matches!(SqliteLog::open(dir.path()), Err(OpenError::NotALog)));
+    assert!(matches!(SqliteAudit::open_read_only(dir.path()), Err(OpenError::NotALog)));
+    std::fs::write(dir.path(), b"no database at all, but long enough to be looked at").unwrap();
+    assert!(SqliteLog::open(dir.path()).is_err());
+    let missing = SqliteAudit::open_read_only(dir.directory.path().join("missing.db"));
     assert!(matches!(missing, Err(OpenError::Unavailable(_))));
 }
 
 #[test]
 fn a_log_of_another_format_is_refused() {
-    let place = Place::new();
-    place.with_six();
-    Connection::open(place.path()).unwrap().pragma_update(None, "user_version", 2).unwrap();
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    Connection::open(dir.path()).unwrap().pragma_update(None, "user_version", 2).unwrap();
     let refused = |error| matches!(error, Some(OpenError::Format { actual: 2, expected: 1 }));
-    assert!(refused(SqliteLog::open(place.path()).err()));
-    assert!(refused(SqliteAudit::open_read_only(place.path()).err()));
+    assert!(refused(SqliteLog::open(dir.path()).err()));
+    assert!(refused(SqliteAudit::open_read_only(dir.path()).err()));
 }
 
 #[tokio::test]
 async fn a_page_ends_at_its_limit_in_bytes() {
-    let place = Place::new();
-    let log = place.open();
+    let dir = LogDir::new();
+    let log = dir.open();
     for _ in 0..9 {
         let append = append_payloads(log.head(), [long_payload(1024 * 1024)]);
         log.append(append).await.unwrap();
@@ -345,10 +345,10 @@ async fn a_page_ends_at_its_limit_in_bytes() {
 }
 
 #[test]
-fn reading_pages_compiles_no_statement_again() {
-    let place = Place::new();
-    place.with_six();
-    let db = schema::reader(&place.path()).unwrap();
+fn reading_pages_does_not_reprepare_the_statement() {
+    let dir = LogDir::new();
+    dir.write_six_entries();
+    let db = schema::reader(&dir.path()).unwrap();
     for from in 1..=6 {
         query::read_from(&db, at(from), 2, at(6)).unwrap();
     }
@@ -359,7 +359,7 @@ fn reading_pages_compiles_no_statement_again() {
 /// A child process that is being spawned holds a duplicate of the lock's descriptor, which must not
 /// keep the log locked.
 #[test]
-fn a_copy_of_the_lock_file_does_not_keep_the_lock() {
+fn a_duplicated_descriptor_does_not_keep_the_lock() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("log.db");
     let lock = WriteLock::take(&path).unwrap();

@@ -22,7 +22,7 @@ pub(crate) enum Fault {
     /// so a later sync succeeds without persisting them.
     SyncFails {
         at: u64,
-        forgotten: bool,
+        drops_dirty: bool,
     },
     /// From this sync on, syncs report success but persist nothing.
     SyncLies {
@@ -78,7 +78,7 @@ struct File {
     /// Whether the file's directory entry is durable.
     named: bool,
     /// Whether the last sync falsely reported success.
-    owed: bool,
+    sync_lied: bool,
 }
 
 /// Call counters that trigger the armed faults.
@@ -147,8 +147,8 @@ impl Disk {
     }
 
     /// Whether any file's last sync falsely reported success.
-    pub(crate) fn owes(&self) -> bool {
-        self.files.values().any(|file| file.owed)
+    pub(crate) fn has_lying_sync(&self) -> bool {
+        self.files.values().any(|file| file.sync_lied)
     }
 
     /// Ends the current run with `end`, unless a fault already ended it, and starts the next with
@@ -170,14 +170,14 @@ impl Disk {
         for (name, durable) in std::mem::take(&mut self.removed) {
             if !self.files.contains_key(&name) && self.random.once_in(2) {
                 let now = durable.clone();
-                let restored = File { now, durable, changes: Vec::new(), named: true, owed: false };
+                let restored = File { now, durable, changes: Vec::new(), named: true, sync_lied: false };
                 self.files.insert(name, restored);
             }
         }
         let random = &mut self.random;
         self.files.retain(|_, file| file.named || random.once_in(2));
         for file in self.files.values_mut() {
-            file.settle(random);
+            file.apply_power_cut(random);
         }
     }
 
@@ -326,7 +326,7 @@ impl Disk {
 
     /// Rewrites a whole file and syncs it, making its cached contents durable. Does nothing if the
     /// file doesn't exist.
-    pub(crate) fn write_again(&mut self, name: &str) -> Result<(), Error> {
+    pub(crate) fn rewrite_and_sync(&mut self, name: &str) -> Result<(), Error> {
         let start = self.start;
         let Some(file) = self.files.get(name) else { return self.alive(start) };
         let bytes = file.now.clone();
@@ -342,9 +342,9 @@ impl Disk {
         let now = self.calls.syncs;
         for fault in self.faults.clone() {
             match fault {
-                Fault::SyncFails { at, forgotten } if at == now => {
+                Fault::SyncFails { at, drops_dirty } if at == now => {
                     self.fired.insert("failing sync");
-                    if let Some(file) = self.files.get_mut(name).filter(|_| forgotten) {
+                    if let Some(file) = self.files.get_mut(name).filter(|_| drops_dirty) {
                         file.changes.clear();
                     }
                     return Err(failed("a sync failed"));
@@ -352,7 +352,7 @@ impl Disk {
                 Fault::SyncLies { from } if now >= from => {
                     self.fired.insert("lying sync");
                     if let Some(file) = self.files.get_mut(name) {
-                        file.owed = true;
+                        file.sync_lied = true;
                     }
                     return Ok(());
                 }
@@ -363,7 +363,7 @@ impl Disk {
             for change in std::mem::take(&mut file.changes) {
                 change.apply(&mut file.durable);
             }
-            file.owed = false;
+            file.sync_lied = false;
             // SQLite syncs the directory with the first sync of a new file.
             if !file.named {
                 file.named = true;
@@ -392,7 +392,7 @@ impl Change {
 impl File {
     /// Picks which unsynced changes survive a power cut: none, all, a prefix that ends in a torn
     /// write, or a random subset of sectors.
-    fn settle(&mut self, random: &mut Random) {
+    fn apply_power_cut(&mut self, random: &mut Random) {
         let changes = std::mem::take(&mut self.changes);
         let first = random.index(changes.len() + 1);
         let way = random.below(4);

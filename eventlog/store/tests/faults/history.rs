@@ -30,7 +30,7 @@ use crate::report::Report;
 use crate::vfs::Host;
 
 /// A description of a violated invariant.
-pub(crate) type Broken = String;
+pub(crate) type Violation = String;
 
 /// An append that has been submitted but not yet awaited.
 type Attempt = BoxFuture<'static, Result<Appended, AppendError>>;
@@ -48,7 +48,7 @@ pub(crate) struct History {
     /// Whether syncs may lie.
     lies: bool,
     /// Whether a sync has lied, so that a power cut may lose anything.
-    betrayed: bool,
+    has_lied: bool,
     /// The number of appends created so far, which makes each one's payloads and key unique.
     made: u64,
     /// The latest head that a reader could have seen in the current run.
@@ -81,7 +81,7 @@ impl History {
             options,
             large,
             lies,
-            betrayed: false,
+            has_lied: false,
             made: 0,
             seen: Head::EMPTY,
             report: Report::default(),
@@ -91,38 +91,38 @@ impl History {
 
     /// Adds a step to the trace. Strips the temporary directory, so that a seed always yields the
     /// same trace.
-    fn tell(&mut self, step: &str) {
+    fn trace_step(&mut self, step: &str) {
         self.trace.push(step.replace(self.directory.path().to_str().unwrap(), ""));
     }
 
     /// Executes two to five runs, and checks the recovered log after each.
-    pub(crate) fn run(&mut self) -> Result<(), Broken> {
+    pub(crate) fn run(&mut self) -> Result<(), Violation> {
         self.report.histories += 1;
         for run in 0..2 + self.random.below(4) {
             let used = self.host.disk().used();
             let plan = Plan::draw(&mut self.random, used, self.lies);
-            self.tell(&format!("run {run}: {plan:?}, {used} bytes used"));
+            self.trace_step(&format!("run {run}: {plan:?}, {used} bytes used"));
             self.host.disk().arm(plan.faults.clone());
             self.one_run(&plan)?;
             let lied = self.host.disk().fired().contains("lying sync");
             let fired = self.host.disk().fired().clone();
             let end = self.host.restart(plan.end, Vec::new());
-            self.tell(&format!("it ended by {end:?} after {fired:?}"));
+            self.trace_step(&format!("it ended by {end:?} after {fired:?}"));
             self.report.runs += 1;
             for what in &fired {
                 self.report.fired(what);
             }
-            self.betrayed |= lied || self.host.disk().owes();
-            if self.betrayed && end == End::PowerCut {
-                return self.after_a_lie();
+            self.has_lied |= lied || self.host.disk().has_lying_sync();
+            if self.has_lied && end == End::PowerCut {
+                return self.check_after_lying_sync();
             }
             if self.random.once_in(3) && self.interrupted_opening(end)? == End::PowerCut {
-                self.betrayed |= self.host.disk().owes();
-                if self.betrayed {
-                    return self.after_a_lie();
+                self.has_lied |= self.host.disk().has_lying_sync();
+                if self.has_lied {
+                    return self.check_after_lying_sync();
                 }
             }
-            self.after_an_honest_end()?;
+            self.check_recovery()?;
         }
         Ok(())
     }
@@ -132,9 +132,9 @@ impl History {
     }
 
     /// Opens the log and performs the plan's number of random steps.
-    fn one_run(&mut self, plan: &Plan) -> Result<(), Broken> {
+    fn one_run(&mut self, plan: &Plan) -> Result<(), Violation> {
         self.seen = Head::EMPTY;
-        let Some(mut log) = self.open_in_trouble()? else { return Ok(()) };
+        let Some(mut log) = self.open_under_faults()? else { return Ok(()) };
         for _ in 0..plan.steps {
             let stopped = log.stop_reason().is_some();
             // A stopped log only gets appends and reads.
@@ -148,9 +148,9 @@ impl History {
                 6 | 7 => self.read(&log)?,
                 8 => self.second_writer()?,
                 9 if self.random.once_in(3) => {
-                    self.tell("closed and opened");
+                    self.trace_step("closed and opened");
                     drop(log);
-                    let Some(again) = self.open_in_trouble()? else { return Ok(()) };
+                    let Some(again) = self.open_under_faults()? else { return Ok(()) };
                     log = again;
                 }
                 _ => self.repeat(&log)?,
@@ -165,7 +165,7 @@ impl History {
 
     /// Opens the log with faults armed. Returns `None` if a fault made that fail, which is allowed
     /// unless the error claims corruption.
-    fn open_in_trouble(&mut self) -> Result<Option<SqliteLog>, Broken> {
+    fn open_under_faults(&mut self) -> Result<Option<SqliteLog>, Violation> {
         let opened = self.open();
         let fired = self.host.disk().fired().clone();
         match opened {
@@ -175,7 +175,7 @@ impl History {
                 Err(format!("open reported an I/O fault as corruption: {error}"))
             }
             Err(error) => {
-                self.tell(&format!("not opened: {error}"));
+                self.trace_step(&format!("not opened: {error}"));
                 self.report.opens_refused += 1;
                 Ok(None)
             }
@@ -184,22 +184,22 @@ impl History {
 
     /// Crashes the host again while the log is recovering from the previous run. Returns how it
     /// ended.
-    fn interrupted_opening(&mut self, before: End) -> Result<End, Broken> {
+    fn interrupted_opening(&mut self, before: End) -> Result<End, Violation> {
         let fault = match self.random.below(3) {
             0 => Fault::Kill { at: self.random.scaled(40) },
             _ => Fault::PowerCut { at: self.random.scaled(40) },
         };
         self.host.disk().arm(vec![fault]);
-        let log = self.open_in_trouble()?;
+        let log = self.open_under_faults()?;
         let end = self.host.restart(End::Kill, Vec::new());
         drop(log);
-        self.tell(&format!("after {before:?}, an opening with {fault:?} ended by {end:?}"));
+        self.trace_step(&format!("after {before:?}, an opening with {fault:?} ended by {end:?}"));
         self.report.openings_interrupted += 1;
         Ok(end)
     }
 
     /// Checks that a second writer is locked out while the log is open.
-    fn second_writer(&mut self) -> Result<(), Broken> {
+    fn second_writer(&mut self) -> Result<(), Violation> {
         match self.host.open_second(&self.options) {
             Err(OpenError::Locked { .. }) => {
                 self.report.second_writers += 1;
@@ -212,7 +212,7 @@ impl History {
 
     /// Creates an append that follows `head`: zero or one entry if it has an idempotency key,
     /// otherwise one to three.
-    fn fresh(&mut self, head: Head, keyed: bool) -> Append {
+    fn new_append(&mut self, head: Head, keyed: bool) -> Append {
         self.made += 1;
         let id = self.made;
         let mut payloads = Vec::new();
@@ -235,8 +235,8 @@ impl History {
 
     /// Submits one append, then up to six more that queue while the sequencer (the log's writer
     /// thread) is held at the gate. Some extend the preceding append, and others a stale head.
-    fn append_some(&mut self, log: &SqliteLog) -> Result<(), Broken> {
-        let first = self.fresh(self.model.head, true);
+    fn append_some(&mut self, log: &SqliteLog) -> Result<(), Violation> {
+        let first = self.new_append(self.model.head, true);
         let together = if self.random.once_in(2) { self.random.index(7) } else { 0 };
         self.host.gate.shut();
         let mut leader = log.append(first.clone());
@@ -250,7 +250,7 @@ impl History {
                 let last = appends.last().filter(|last| !last.entries.is_empty());
                 head = last.filter(|_| !self.random.once_in(4)).map_or(head, end_of);
                 let keyed = self.random.once_in(2);
-                let append = self.fresh(head, keyed);
+                let append = self.new_append(head, keyed);
                 attempts.push(log.append(append.clone()));
                 appends.push(append);
             }
@@ -259,7 +259,7 @@ impl History {
         let mut responses =
             vec![leader.map_or_else(|ready| ready, |attempt| self.runtime.block_on(attempt))];
         responses.extend(attempts.into_iter().map(|attempt| self.runtime.block_on(attempt)));
-        self.settle(log, &appends, responses)
+        self.check_responses(log, &appends, responses)
     }
 
     /// Waits until the sequencer reaches the gate. Returns the response instead if that arrives
@@ -277,12 +277,12 @@ impl History {
     }
 
     /// Checks the responses against the model, in queue order.
-    fn settle(
+    fn check_responses(
         &mut self,
         log: &SqliteLog,
         appends: &[Append],
         responses: Vec<Result<Appended, AppendError>>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let mut stopped = false;
         for (number, (append, response)) in appends.iter().zip(responses).enumerate() {
             self.remember(append);
@@ -322,7 +322,7 @@ impl History {
         if stopped && log.stop_reason().is_none() {
             return Err("the log stopped but reports no stop reason".to_owned());
         }
-        self.tell(&format!("{} appends, stopped: {stopped}", appends.len()));
+        self.trace_step(&format!("{} appends, stopped: {stopped}", appends.len()));
         Ok(())
     }
 
@@ -335,7 +335,7 @@ impl History {
 
     /// Retries an earlier request under the same idempotency key: unchanged, with a different
     /// request hash, or rebuilt on the current head.
-    fn repeat(&mut self, log: &SqliteLog) -> Result<(), Broken> {
+    fn repeat(&mut self, log: &SqliteLog) -> Result<(), Violation> {
         if self.model.keyed.is_empty() {
             return Ok(());
         }
@@ -358,7 +358,7 @@ impl History {
         }
         let response = self.runtime.block_on(log.append(append.clone()));
         let keyed = self.model.keyed.len();
-        let settled = self.settle(log, &[append], vec![response]);
+        let settled = self.check_responses(log, &[append], vec![response]);
         // Keep only the original form of the request for later retries.
         self.model.keyed.truncate(keyed);
         settled
@@ -376,7 +376,7 @@ impl History {
 
     /// Checks the head, then reads one page from the first unread entry and one from a random
     /// position.
-    fn read(&mut self, log: &SqliteLog) -> Result<(), Broken> {
+    fn read(&mut self, log: &SqliteLog) -> Result<(), Violation> {
         self.wait_until_idle(log);
         let head = log.head();
         if log.stop_reason().is_none() && head.position.get() != self.model.len() {
@@ -391,7 +391,7 @@ impl History {
         [new, old].into_iter().try_for_each(|from| self.read_from(log, from))
     }
 
-    fn read_from(&mut self, log: &SqliteLog, from: u64) -> Result<(), Broken> {
+    fn read_from(&mut self, log: &SqliteLog, from: u64) -> Result<(), Violation> {
         let page = log.read_from(Position::new(from).unwrap(), PAGE_LIMIT);
         match self.runtime.block_on(page) {
             Ok(page) => {
@@ -403,9 +403,9 @@ impl History {
     }
 
     /// Accepts a read error only if a fault has fired and the error does not claim corruption.
-    fn read_failed(&mut self, error: &ReadError) -> Result<(), Broken> {
+    fn read_failed(&mut self, error: &ReadError) -> Result<(), Violation> {
         let fired = self.host.disk().fired().clone();
-        self.tell(&format!("not read: {error}"));
+        self.trace_step(&format!("not read: {error}"));
         self.report.reads_refused += 1;
         match error {
             _ if fired.is_empty() => Err(format!("read failed without a fault: {error}")),
@@ -430,7 +430,7 @@ impl History {
 
     /// Checks recovery when no lying sync can have lost data: the log has every acknowledged
     /// append, and beyond those only appends whose result was unknown.
-    fn after_an_honest_end(&mut self) -> Result<(), Broken> {
+    fn check_recovery(&mut self) -> Result<(), Violation> {
         let log = self.open().map_err(|error| format!("reopening failed: {error}"))?;
         let verified = log.verify_all().map_err(|error| format!("the log is corrupt: {error}"))?;
         let records = self.read_all(&log).map_err(|error| format!("read failed: {error}"))?;
@@ -445,8 +445,8 @@ impl History {
             ));
         }
         let (made, lost) = self.model.resolve(&records)?;
-        self.report.made_after_all += made;
-        self.report.never_made += lost;
+        self.report.unknown_committed += made;
+        self.report.unknown_not_committed += lost;
         records.iter().try_for_each(|record| self.model.read(record))?;
         if root_at(&records, self.seen.position.get()).is_none() {
             return Err(format!("head {:?} was seen, and is gone", self.seen));
@@ -477,12 +477,12 @@ impl History {
 
     /// Checks recovery after a lying sync and a power cut: losing witnessed entries must either
     /// surface as an error or be detectable by the witness.
-    fn after_a_lie(&mut self) -> Result<(), Broken> {
-        let kept = self.model.witnessed();
+    fn check_after_lying_sync(&mut self) -> Result<(), Violation> {
+        let witnessed_head = self.model.witnessed();
         let log = match self.open() {
             Ok(log) => log,
             Err(error) => {
-                self.tell(&format!("refused: {error}"));
+                self.trace_step(&format!("refused: {error}"));
                 self.report.lies_found_at_opening += 1;
                 return Ok(());
             }
@@ -490,7 +490,7 @@ impl History {
         let records = match log.verify_all().and_then(|_| self.read_all(&log)) {
             Ok(records) => records,
             Err(error) => {
-                self.tell(&format!("corrupt: {error}"));
+                self.trace_step(&format!("corrupt: {error}"));
                 self.report.lies_found_by_verifying += 1;
                 return Ok(());
             }
@@ -504,30 +504,30 @@ impl History {
             return Ok(());
         }
         self.report.lies_cut_short += 1;
-        if u64::try_from(records.len()).unwrap() >= kept.size {
+        if u64::try_from(records.len()).unwrap() >= witnessed_head.size {
             return Ok(());
         }
         // The witness has seen a larger tree, so it detects the truncation immediately. Check that
         // it still would if the log grew back to that size.
         self.report.noticed_by_a_witness += 1;
-        self.outgrow(&log, kept)
+        self.check_fork_is_detectable(&log, witnessed_head)
     }
 
     /// Regrows the log to the size that the witness saw, and checks that its root differs from the
     /// witnessed one.
-    fn outgrow(
+    fn check_fork_is_detectable(
         &mut self,
         log: &SqliteLog,
-        kept: strongroom_store::ledger::TreeHead,
-    ) -> Result<(), Broken> {
-        while log.head().position.get() < kept.size {
+        witnessed_head: strongroom_store::ledger::TreeHead,
+    ) -> Result<(), Violation> {
+        while log.head().position.get() < witnessed_head.size {
             if self.runtime.block_on(log.append(append_after(log.head(), &["later"]))).is_err() {
                 self.report.lies_found_by_appending += 1;
                 return Ok(());
             }
         }
         let records = self.read_all(log).map_err(|error| format!("read failed: {error}"))?;
-        if root_at(&records, kept.size) == Some(kept.root) {
+        if root_at(&records, witnessed_head.size) == Some(witnessed_head.root) {
             return Err("a forked log has the witnessed root".to_owned());
         }
         Ok(())
@@ -536,6 +536,6 @@ impl History {
 
 impl Drop for History {
     fn drop(&mut self) {
-        self.host.scrap();
+        self.host.unregister();
     }
 }

@@ -41,7 +41,7 @@ use report::Report;
 const MIN_HISTORIES: u64 = 600;
 const MAX_HISTORIES: u64 = 2500;
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
@@ -54,9 +54,9 @@ fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
     let trace = std::mem::take(&mut history.trace);
     match result {
         Ok(()) => Ok((report, trace)),
-        Err(broken) => {
-            let broken: String = broken.chars().take(2000).collect();
-            Err(format!("{}\n{broken}\nSTRONGROOM_SEED={seed}", trace.join("\n")))
+        Err(violations) => {
+            let violations: String = violations.chars().take(2000).collect();
+            Err(format!("{}\n{violations}\nSTRONGROOM_SEED={seed}", trace.join("\n")))
         }
     }
 }
@@ -64,16 +64,16 @@ fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
 /// Also checks that losses caused by a sync that falsely reported success are detectable.
 #[test]
 fn acknowledged_entries_survive_disk_faults() {
-    if let Some(seed) = number("STRONGROOM_SEED") {
-        let (report, trace) = run(seed).unwrap_or_else(|broken| panic!("{broken}"));
+    if let Some(seed) = env_number("STRONGROOM_SEED") {
+        let (report, trace) = run(seed).unwrap_or_else(|violations| panic!("{violations}"));
         println!("{}\n{report:#?}", trace.join("\n"));
         return;
     }
-    let histories = number("STRONGROOM_HISTORIES")
+    let histories = env_number("STRONGROOM_HISTORIES")
         .unwrap_or_else(|| repetitions::part_or_all(MIN_HISTORIES, MAX_HISTORIES));
     let next = AtomicU64::new(0);
     let total = Mutex::new(Report::default());
-    let broken = Mutex::new(Vec::new());
+    let violations = Mutex::new(Vec::new());
     let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
     std::thread::scope(|scope| {
         for _ in 0..threads {
@@ -85,24 +85,24 @@ fn acknowledged_entries_survive_disk_faults() {
                     }
                     match run(seed) {
                         Ok((report, _)) => total.lock().unwrap().add(&report),
-                        Err(why) => broken.lock().unwrap().push(why),
+                        Err(why) => violations.lock().unwrap().push(why),
                     }
                 }
             });
         }
     });
-    let broken = broken.into_inner().unwrap();
-    let first = broken.iter().take(4).cloned().collect::<Vec<_>>().join("\n\n");
-    assert!(broken.is_empty(), "{} of {histories} histories failed:\n{first}", broken.len());
+    let violations = violations.into_inner().unwrap();
+    let first = violations.iter().take(4).cloned().collect::<Vec<_>>().join("\n\n");
+    assert!(violations.is_empty(), "{} of {histories} histories failed:\n{first}", violations.len());
     let total = total.into_inner().unwrap();
     println!("seeds 0 to {}: {total:#?}", histories - 1);
     if histories >= MIN_HISTORIES {
-        total.assert_that_everything_happened();
+        total.assert_coverage();
     }
 }
 
 #[test]
-fn a_seed_is_one_history() {
+fn a_seed_reproduces_its_history() {
     for seed in 0..30 {
         let first = run(seed).unwrap();
         let again = run(seed).unwrap();

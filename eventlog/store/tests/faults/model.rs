@@ -50,16 +50,16 @@ impl Model {
         {
             return ExpectedResponse::Refused(refused);
         }
-        match append.entries.first().map(before) {
+        match append.entries.first().map(predecessor) {
             Some(follows) if follows != self.head => {
                 ExpectedResponse::Refused(AppendError::Conflict { follows, head: self.head })
             }
-            _ => ExpectedResponse::Appended(self.make(append)),
+            _ => ExpectedResponse::Appended(self.commit(append)),
         }
     }
 
     /// Adds an accepted append to the model, and returns the new head.
-    fn make(&mut self, append: &Append) -> Head {
+    fn commit(&mut self, append: &Append) -> Head {
         let position = append.entries.first().map(|_| {
             self.head = end_of(append);
             self.head.position
@@ -103,7 +103,7 @@ impl Model {
             let is_same = |(pair, record): (&RawEntry, &Record)| pair.entry == record.bytes;
             let is_there = stored.len() == append.entries.len() && !stored.is_empty();
             if is_there && append.entries.iter().zip(stored).all(is_same) {
-                self.make(&append);
+                self.commit(&append);
                 made += 1;
             } else {
                 lost += 1;
@@ -137,7 +137,7 @@ impl Model {
 }
 
 /// Returns the head that this entry claims to follow.
-fn before(pair: &RawEntry) -> Head {
+fn predecessor(pair: &RawEntry) -> Head {
     let entry = EntryRef::parse(&pair.entry).unwrap();
     Head { position: entry.position.previous().unwrap_or(Position::START), leaf: entry.prev }
 }

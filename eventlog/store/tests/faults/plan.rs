@@ -22,7 +22,7 @@ impl Plan {
         match random.below(if lies { 12 } else { 9 }) {
             0 => {}
             1 | 2 => faults
-                .push(Fault::SyncFails { at: random.scaled(40), forgotten: random.once_in(2) }),
+                .push(Fault::SyncFails { at: random.scaled(40), drops_dirty: random.once_in(2) }),
             3 => faults.push(Fault::Full {
                 bytes: used + usize::try_from(random.scaled(400_000)).unwrap(),
             }),

@@ -29,9 +29,9 @@ pub(crate) struct Report {
     pub(crate) stops: u64,
     pub(crate) reopened: u64,
     /// Appends with an unknown result that turned out to be committed.
-    pub(crate) made_after_all: u64,
+    pub(crate) unknown_committed: u64,
     /// Appends with an unknown result that turned out not to be committed.
-    pub(crate) never_made: u64,
+    pub(crate) unknown_not_committed: u64,
     pub(crate) lies_found_at_opening: u64,
     pub(crate) lies_found_by_verifying: u64,
     pub(crate) lies_found_by_appending: u64,
@@ -49,7 +49,7 @@ impl Report {
 
     /// Asserts that every fault and key recovery path occurred, so that the simulation cannot pass
     /// vacuously.
-    pub(crate) fn assert_that_everything_happened(&self) {
+    pub(crate) fn assert_coverage(&self) {
         let kinds = [
             "failing read",
             "failing sync",
@@ -68,8 +68,8 @@ impl Report {
             ("full queues", self.queue_full),
             ("second writers", self.second_writers),
             ("stops", self.stops),
-            ("appends without a response that were made", self.made_after_all),
-            ("appends without a response that were not", self.never_made),
+            ("appends without a response that were made", self.unknown_committed),
+            ("appends without a response that were not", self.unknown_not_committed),
             ("lies found as corruption", self.lies_found_at_opening + self.lies_found_by_verifying),
             ("lies found by a witness", self.noticed_by_a_witness),
         ];
@@ -96,8 +96,8 @@ impl Report {
         self.openings_interrupted += other.openings_interrupted;
         self.stops += other.stops;
         self.reopened += other.reopened;
-        self.made_after_all += other.made_after_all;
-        self.never_made += other.never_made;
+        self.unknown_committed += other.unknown_committed;
+        self.unknown_not_committed += other.unknown_not_committed;
         self.lies_found_at_opening += other.lies_found_at_opening;
         self.lies_found_by_verifying += other.lies_found_by_verifying;
         self.lies_found_by_appending += other.lies_found_by_appending;

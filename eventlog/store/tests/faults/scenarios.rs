@@ -42,16 +42,16 @@ impl Setup {
 
 impl Drop for Setup {
     fn drop(&mut self) {
-        self.host.scrap();
+        self.host.unregister();
     }
 }
 
 #[test]
-fn a_failed_sync_stops_the_log_for_good() {
+fn a_failed_sync_stops_the_log_permanently() {
     let setup = Setup::new();
     let log = setup.open();
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
-    setup.arm(Fault::SyncFails { at: 1, forgotten: true });
+    setup.arm(Fault::SyncFails { at: 1, drops_dirty: true });
     for _ in 0..3 {
         // Later syncs would succeed, but the log must not retry.
         let refused = log.append_blocking(append_after(log.head(), &["a"]));
@@ -81,10 +81,10 @@ fn a_full_disk_stops_the_log_and_loses_nothing() {
 /// SQLite reports journal mode "wal" before it commits that change, in a new log's first sync. If
 /// that sync fails, opening must fail.
 #[test]
-fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
-    for forgotten in [true, false] {
+fn opening_fails_if_wal_mode_cannot_be_persisted() {
+    for drops_dirty in [true, false] {
         let setup = Setup::new();
-        setup.arm(Fault::SyncFails { at: 1, forgotten });
+        setup.arm(Fault::SyncFails { at: 1, drops_dirty });
         let refused = setup.host.open(&StoreOptions::default()).map(|_| ());
         assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
         // This fault is never reached, so it disarms the previous one.
@@ -99,11 +99,11 @@ fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
 /// After a process restart, the OS cache still holds the commit whose sync failed, but the OS will
 /// never write it. Later commits that build on it must survive a power cut anyway.
 #[test]
-fn commits_after_a_forgotten_one_survive() {
+fn commits_after_a_failed_sync_survive_a_power_cut() {
     let setup = Setup::new();
     let log = setup.open();
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
-    setup.arm(Fault::SyncFails { at: 1, forgotten: true });
+    setup.arm(Fault::SyncFails { at: 1, drops_dirty: true });
     log.append_blocking(append_after(log.head(), &["b"])).unwrap_err();
     setup.end(log, End::Kill);
     let log = setup.open();
@@ -119,11 +119,11 @@ fn commits_after_a_forgotten_one_survive() {
 /// A commit whose sync failed is visible after a process restart, so reopening must make it
 /// durable.
 #[test]
-fn what_a_restart_shows_is_durable() {
+fn entries_visible_after_a_restart_are_durable() {
     let setup = Setup::new();
     let log = setup.open();
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
-    setup.arm(Fault::SyncFails { at: 1, forgotten: true });
+    setup.arm(Fault::SyncFails { at: 1, drops_dirty: true });
     log.append_blocking(append_after(log.head(), &["b"])).unwrap_err();
     setup.end(log, End::Kill);
     let log = setup.open();

@@ -38,7 +38,7 @@ fn hosts() -> &'static Hosts {
     static HOSTS: OnceLock<Hosts> = OnceLock::new();
     HOSTS.get_or_init(|| {
         // Make it the process's default VFS, so that production code opens the log unmodified.
-        sqlite_vfs::register("strongroom-faults", Machinery, true).unwrap();
+        sqlite_vfs::register("strongroom-faults", SimulatedVfs, true).unwrap();
         Mutex::default()
     })
 }
@@ -73,7 +73,7 @@ impl Host {
     /// here.
     pub(crate) fn open(&self, options: &StoreOptions) -> Result<SqliteLog, OpenError> {
         let path = format!("{}/log.db", self.directory);
-        let written = self.disk().write_again(&format!("{path}-wal"));
+        let written = self.disk().rewrite_and_sync(&format!("{path}-wal"));
         written.map_err(|error| OpenError::Unavailable(error.to_string()))?;
         SqliteLog::open_with(path, options)
     }
@@ -84,7 +84,7 @@ impl Host {
     }
 
     /// Removes the host from the registry, so that its memory can be freed.
-    pub(crate) fn scrap(&self) {
+    pub(crate) fn unregister(&self) {
         hosts().lock().unwrap().remove(&self.directory);
     }
 }
@@ -95,7 +95,7 @@ fn host_of(path: &str) -> Result<Arc<Host>, Error> {
     host.ok_or_else(|| Error::other(format!("no host has {path}")))
 }
 
-struct Machinery;
+struct SimulatedVfs;
 
 /// An open file on a simulated host.
 pub(crate) struct Handle {
@@ -108,7 +108,7 @@ pub(crate) struct Handle {
     lock: LockKind,
 }
 
-impl Vfs for Machinery {
+impl Vfs for SimulatedVfs {
     type Handle = Handle;
 
     fn open(&self, name: &str, options: OpenOptions) -> Result<Handle, Error> {
@@ -158,7 +158,7 @@ impl Handle {
 
     /// Moves this handle to the level `lock`. Returns `false` if SQLite's locking rules forbid
     /// that.
-    fn take(&mut self, lock: LockKind) -> bool {
+    fn set_lock(&mut self, lock: LockKind) -> bool {
         let mut memory = self.host.memory.lock().unwrap();
         let holders = memory.locks.entry(self.name.clone()).or_default();
         let others = || holders.iter().filter(|(id, _)| *id != self.id);
@@ -184,7 +184,7 @@ impl Handle {
 impl Drop for Handle {
     fn drop(&mut self) {
         if self.is_current() {
-            self.take(LockKind::None);
+            self.set_lock(LockKind::None);
         }
     }
 }
@@ -228,12 +228,12 @@ impl DatabaseHandle for Handle {
     }
 
     fn lock(&mut self, lock: LockKind) -> Result<bool, Error> {
-        Ok(self.is_current() && self.take(lock))
+        Ok(self.is_current() && self.set_lock(lock))
     }
 
     fn unlock(&mut self, lock: LockKind) -> Result<bool, Error> {
         if self.is_current() {
-            self.take(lock);
+            self.set_lock(lock);
         }
         Ok(true)
     }

@@ -22,11 +22,11 @@ async fn check_backup(url: &str, before: &Acknowledged) {
 async fn a_dump_under_load_restores_into_a_fresh_database() {
     let url = shared().database();
     let mut writer = Writer::start(&url, "writer");
-    writer.serves();
-    writer.acknowledges(600);
+    writer.wait_until_serving();
+    writer.wait_for_acks(600);
     let before = writer.acknowledged.clone();
     let dump = shared().program("pg_dump", &["--format=custom", "--dbname", database(&url)]);
-    writer.acknowledges(100);
+    writer.wait_for_acks(100);
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("log.dump");
     std::fs::write(&file, dump).unwrap();
@@ -43,14 +43,14 @@ async fn a_dump_under_load_restores_into_a_fresh_database() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_base_backup_under_load_starts_as_a_server_of_its_own() {
+async fn a_base_backup_under_load_starts_as_a_standalone_server() {
     let url = shared().database();
     let mut writer = Writer::start(&url, "writer");
-    writer.serves();
-    writer.acknowledges(300);
+    writer.wait_until_serving();
+    writer.wait_for_acks(300);
     let before = writer.acknowledged.clone();
     let restored = shared().backup();
-    writer.acknowledges(100);
+    writer.wait_for_acks(100);
     check_backup(&restored.url("postgres", database(&url)), &before).await;
     writer.kill();
     // Wait for the writer's sessions to end, because PostgreSQL may still commit what it had sent.

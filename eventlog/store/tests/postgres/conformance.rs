@@ -24,14 +24,14 @@ async fn postgres_conforms() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn postgres_conforms_with_one_append_a_batch() {
+async fn postgres_conforms_with_batch_size_one() {
     let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
     suite(async || fresh(&options).await).await;
 }
 
 /// The key-value store lives in the log's database, and the read-only role cannot access it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn key_values_are_beside_the_log() {
+async fn key_values_are_stored_in_the_logs_database() {
     let cluster = Cluster::start();
     let url = cluster.database();
     drop(open(&url).await);
@@ -52,7 +52,7 @@ async fn key_values_are_beside_the_log() {
 /// Payloads are hashed, so PostgreSQL must not normalize their whitespace, numbers, escapes or
 /// duplicate keys.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
+async fn payloads_are_stored_verbatim_and_invalid_json_is_rejected() {
     let log = fresh(&StoreOptions::default()).await;
     let payloads: [&[u8]; 5] = [
         br#"[ { "b" : 1e999, "a":[1.50, -0], "a" : "\u0000\ud800 \/" }	]"#,
@@ -124,7 +124,7 @@ async fn a_url_opens_as_a_log_and_for_audit() {
 
 /// The batch size is 1, so duplicates must be detected across commits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
+async fn concurrent_appends_with_one_idempotency_key_apply_once() {
     let log = fresh(&StoreOptions { batch: 1, ..StoreOptions::default() }).await;
     for number in 0..20 {
         let head = log.head();
@@ -146,7 +146,7 @@ async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn appends_that_come_during_a_commit_share_the_next_one() {
+async fn appends_queued_during_a_commit_share_the_next_one() {
     let url = shared().database();
     let log = open(&url).await;
     let mut other = PgConnection::connect(&url).await.unwrap();

@@ -19,7 +19,7 @@ use crate::repetitions;
 use crate::writer::{Acknowledged, Writer, check};
 
 /// Every round kills a writer, and some also kill a session or the server.
-const ROUNDS_OF_A_LOG: u64 = 25;
+const ROUNDS_PER_LOG: u64 = 25;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Terminates the session that holds the log's lock, as an operator or a failover would.
@@ -38,12 +38,12 @@ enum Victim {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_kills() {
+async fn acknowledged_appends_survive_kills() {
     survives_kills(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_other_kills() {
+async fn acknowledged_appends_survive_kills_with_another_seed() {
     survives_kills(4).await;
 }
 
@@ -58,7 +58,7 @@ async fn survives_kills(seed: u64) {
     for log in 0..repetitions::part_or_all(1, 4) {
         let url = cluster.database();
         let mut acknowledged = Acknowledged::new();
-        for round in 0..ROUNDS_OF_A_LOG {
+        for round in 0..ROUNDS_PER_LOG {
             let mut victims = vec![Victim::Writer];
             if random.once_in(8) {
                 victims.push(Victim::Session);
@@ -80,11 +80,11 @@ async fn survives_kills(seed: u64) {
                 }
                 // After most writer kills, leave it to the next writer to reopen the log.
                 if random.index(4) == 0 || victim != Victim::Writer {
-                    repeat_requests(&url, &mut acknowledged).await;
+                    retry_requests(&url, &mut acknowledged).await;
                 }
             }
         }
-        repeat_requests(&url, &mut acknowledged).await;
+        retry_requests(&url, &mut acknowledged).await;
         check(&url, &acknowledged).await;
     }
     println!("killed: {killed:?}; {total} appends acknowledged");
@@ -106,17 +106,17 @@ fn one_round(
         writer.kill();
         return std::mem::take(&mut writer.acknowledged);
     }
-    writer.serves();
-    writer.acknowledges(enough);
+    writer.wait_until_serving();
+    writer.wait_for_acks(enough);
     match victim {
         Victim::Writer => writer.kill(),
         Victim::Session => {
             cluster.sql(database(url), END_SESSIONS);
-            writer.stops();
+            writer.wait_until_stopped();
         }
         Victim::Server => {
             cluster.kill();
-            writer.stops();
+            writer.wait_until_stopped();
             cluster.restart();
         }
     }
@@ -125,7 +125,7 @@ fn one_round(
 
 /// Retries each caller's last acknowledged request and the next one, which may have been in flight.
 /// Each must return its stored response or be applied now, but never twice.
-async fn repeat_requests(url: &str, acknowledged: &mut Acknowledged) {
+async fn retry_requests(url: &str, acknowledged: &mut Acknowledged) {
     let log = crate::writer::open_when_free(url, TIMEOUT).await;
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
     let mut last: BTreeMap<String, (u64, u64)> = BTreeMap::new();

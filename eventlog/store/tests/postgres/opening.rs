@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
 /// Asserts that opening the log fails, and returns the error.
-async fn refusal(url: &str, options: &StoreOptions) -> OpenError {
+async fn open_error(url: &str, options: &StoreOptions) -> OpenError {
     match PostgresLog::open(url, options).await {
         Ok(_) => panic!("{url} was opened"),
         Err(error) => error,
@@ -26,8 +26,8 @@ async fn refusal(url: &str, options: &StoreOptions) -> OpenError {
 }
 
 /// Asserts that opening fails with [`OpenError::Refused`] and a message containing `reason`.
-async fn is_refused(url: &str, reason: &str) {
-    let error = refusal(url, &StoreOptions::default()).await;
+async fn assert_refused(url: &str, reason: &str) {
+    let error = open_error(url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::Refused(_)), "{error:?}");
     assert!(error.to_string().contains(reason), "{error} does not contain: {reason}");
 }
@@ -39,7 +39,7 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
     let set_commits = format!("ALTER DATABASE {} SET synchronous_commit = ", database(&url));
     for mode in ["off", "local", "remote_write"] {
         cluster.sql("postgres", &format!("{set_commits}{mode}"));
-        is_refused(&url, &format!("synchronous_commit is {mode}")).await;
+        assert_refused(&url, &format!("synchronous_commit is {mode}")).await;
     }
     cluster.sql("postgres", &format!("{set_commits}on"));
     for setting in ["fsync", "full_page_writes"] {
@@ -51,12 +51,12 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
             }
         };
         set("off");
-        is_refused(&url, &format!("{setting} is off")).await;
+        assert_refused(&url, &format!("{setting} is off")).await;
         set("on");
     }
     let latin = "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0";
     cluster.sql("postgres", latin);
-    is_refused(&cluster.url("postgres", "latin"), "server_encoding is LATIN1").await;
+    assert_refused(&cluster.url("postgres", "latin"), "server_encoding is LATIN1").await;
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     drop(log);
@@ -64,14 +64,14 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
     cluster.kill();
     fs::write(cluster.data().join("standby.signal"), "").unwrap();
     cluster.restart();
-    let error = refusal(&url, &StoreOptions::default()).await;
+    let error = open_error(&url, &StoreOptions::default()).await;
     assert!(error.to_string().contains("this server is a standby"), "{error}");
     let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit.head().await.unwrap().position.get(), 1);
 }
 
 #[tokio::test]
-async fn a_login_without_power_over_the_tables_serves_the_log() {
+async fn a_least_privilege_role_can_write_the_log() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE owner LOGIN CREATEROLE");
     cluster.sql("postgres", "CREATE DATABASE ledger OWNER owner");
@@ -86,14 +86,14 @@ async fn a_login_without_power_over_the_tables_serves_the_log() {
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
     drop(log);
-    is_refused(&cluster.url("auditor", "ledger"), "permission denied").await;
-    is_refused(&cluster.url("stranger", "ledger"), "permission denied").await;
+    assert_refused(&cluster.url("auditor", "ledger"), "permission denied").await;
+    assert_refused(&cluster.url("stranger", "ledger"), "permission denied").await;
     let refused = cluster.try_sql("server", "ledger", "DROP TABLE strongroom_log.entries CASCADE");
     assert!(refused.unwrap_err().contains("must be owner"));
 }
 
 #[tokio::test]
-async fn a_password_comes_from_its_file_alone() {
+async fn a_password_is_accepted_only_from_a_private_file() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE server LOGIN SUPERUSER PASSWORD 'geheim'");
     let rules = cluster.data().join("pg_hba.conf");
@@ -112,11 +112,11 @@ async fn a_password_comes_from_its_file_alone() {
         (file("wrong", "falsch", 0o600), "password authentication failed"),
         (file("open", "geheim", 0o644), "mode 0644"),
     ] {
-        let error = refusal(&url, &options).await;
+        let error = open_error(&url, &options).await;
         assert!(error.to_string().contains(reason), "{error}");
         assert!(!format!("{error} {error:?}").contains("geheim"));
     }
-    is_refused(&url.replace("server@", "server:geheim@"), "must not contain a password").await;
+    assert_refused(&url.replace("server@", "server:geheim@"), "must not contain a password").await;
     let right = file("right", "geheim\n", 0o600);
     let log = PostgresLog::open(&url, &right).await.unwrap();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -133,17 +133,17 @@ async fn a_pooler_is_refused_before_anything_is_locked() {
     drop(open(&url).await);
     cluster.sql("postgres", "CREATE ROLE auditor LOGIN IN ROLE strongroom_reader");
     let directory = tempfile::tempdir().unwrap();
-    let kept = pool(cluster.socket(), directory.path());
+    let kept = start_pooler(cluster.socket(), directory.path());
     let pooled = cluster.url("auditor", database(&url));
     let pooled = pooled.replace(&escaped(cluster.socket()), &escaped(directory.path()));
-    is_refused(&pooled, "a pooler such as PgBouncer").await;
+    assert_refused(&pooled, "a pooler such as PgBouncer").await;
     assert_eq!(kept.lock().unwrap().len(), 1);
     drop(open(&url).await);
 }
 
 /// Starts a proxy on a Unix socket in `directory` that imitates PgBouncer with
 /// `ignore_startup_parameters = options`. Returns its server connections, which it never closes.
-fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
+fn start_pooler(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
     const SOCKET: &str = ".s.PGSQL.5432";
     let address = server.join(SOCKET);
     let clients = UnixListener::bind(directory.join(SOCKET)).unwrap();
@@ -199,16 +199,16 @@ fn escaped(directory: &Path) -> String {
 }
 
 #[tokio::test]
-async fn what_is_no_log_or_of_another_format_is_named() {
+async fn a_foreign_schema_or_unknown_format_is_reported() {
     let url = shared().database();
     shared().sql(database(&url), "CREATE SCHEMA strongroom_log");
-    let error = refusal(&url, &StoreOptions::default()).await;
+    let error = open_error(&url, &StoreOptions::default()).await;
     assert!(error.to_string().contains("permission denied"), "{error}");
     let grant = "GRANT USAGE ON SCHEMA strongroom_log TO strongroom_sequencer";
     // Opening any log creates the server-wide roles, unless another test already has.
     drop(open(&shared().database()).await);
     shared().sql(database(&url), grant);
-    let error = refusal(&url, &StoreOptions::default()).await;
+    let error = open_error(&url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::NotALog), "{error:?}");
 
     let url = shared().database();
@@ -216,14 +216,14 @@ async fn what_is_no_log_or_of_another_format_is_named() {
     let newer = "ALTER TABLE strongroom_log.format DISABLE TRIGGER ALL;
       UPDATE strongroom_log.format SET format = 9";
     shared().sql(database(&url), newer);
-    let error = refusal(&url, &StoreOptions::default()).await;
+    let error = open_error(&url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::Format { actual: 9, expected: 1 }), "{error:?}");
-    let missing = refusal(&shared().url("postgres", "nothing"), &StoreOptions::default()).await;
+    let missing = open_error(&shared().url("postgres", "nothing"), &StoreOptions::default()).await;
     assert!(matches!(missing, OpenError::Refused(_)), "{missing:?}");
 }
 
 #[tokio::test]
-async fn a_log_with_a_corrupt_end_or_tree_is_not_opened() {
+async fn a_log_with_a_corrupt_tail_or_tree_is_not_opened() {
     for change in [
         "entries; DELETE FROM strongroom_log.entries WHERE position = 300",
         "entries; UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 299",
@@ -235,7 +235,7 @@ async fn a_log_with_a_corrupt_end_or_tree_is_not_opened() {
         "leaf_tiles; DELETE FROM strongroom_log.leaf_tiles",
     ] {
         let url = corrupt(change).await;
-        let error = refusal(&url, &StoreOptions::default()).await;
+        let error = open_error(&url, &StoreOptions::default()).await;
         assert!(matches!(error, OpenError::Corrupt(_)), "{change}: {error:?}");
     }
     // Opening doesn't need the leaves below a complete subtree, so their corruption is detected

@@ -31,14 +31,14 @@ async fn closed_log() -> String {
 }
 
 /// Asserts that running `sql` as `login` fails with an error containing `reason`.
-fn refused(login: &str, database: &str, sql: &str, reason: &str) {
+fn assert_refused(login: &str, database: &str, sql: &str, reason: &str) {
     let response = shared().try_sql(login, database, sql);
     let error = response.expect_err(sql);
     assert!(error.contains(reason), "{sql}\n{error}\ndoes not contain: {reason}");
 }
 
 #[tokio::test]
-async fn nobody_changes_removes_or_truncates_what_is_stored() {
+async fn stored_rows_cannot_be_updated_deleted_or_truncated() {
     let database = closed_log().await;
     for (table, column) in [
         ("entries", "payload"),
@@ -55,16 +55,16 @@ async fn nobody_changes_removes_or_truncates_what_is_stored() {
             format!("SET session_replication_role = replica; DELETE FROM strongroom_log.{table}"),
         ] {
             // Even the superuser, who owns the tables, is rejected.
-            refused("postgres", &database, &sql, "is append-only");
+            assert_refused("postgres", &database, &sql, "is append-only");
         }
     }
     for sql in ["DELETE FROM strongroom_log.head", "TRUNCATE strongroom_log.head"] {
-        refused("postgres", &database, sql, "is append-only");
+        assert_refused("postgres", &database, sql, "is append-only");
     }
 }
 
 #[tokio::test]
-async fn rows_come_only_with_a_move_of_the_head() {
+async fn inserts_require_advancing_the_head() {
     let database = closed_log().await;
     let entry = "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')";
     let outcome = "INSERT INTO strongroom_log.outcomes VALUES ('c', 'k', sha256(''), '', 1)";
@@ -72,19 +72,19 @@ async fn rows_come_only_with_a_move_of_the_head() {
         "INSERT INTO strongroom_log.leaf_tiles VALUES (0, decode(repeat('00', 8192), 'hex'))";
     let subtree = "INSERT INTO strongroom_log.subtrees VALUES (1, 0, sha256(''))";
     for sql in [entry, outcome, tile, subtree] {
-        refused("postgres", &database, sql, "only with a move of the head");
+        assert_refused("postgres", &database, sql, "only with a move of the head");
         let locked = format!("BEGIN; {LOCK} {sql}; COMMIT");
-        refused("postgres", &database, &locked, "only with a move of the head");
+        assert_refused("postgres", &database, &locked, "only with a move of the head");
     }
 }
 
 #[tokio::test]
-async fn the_head_moves_only_under_the_lock_and_only_on() {
+async fn the_head_moves_only_forward_and_only_under_the_lock() {
     let database = closed_log().await;
     let set = |what: &str| format!("UPDATE strongroom_log.head SET {what}");
     let forward = "position = 2, leaf = sha256('\\x00'::bytea || 'e'), root = sha256('r')";
-    refused("postgres", &database, &set(forward), "does not hold the lock");
-    refused(
+    assert_refused("postgres", &database, &set(forward), "does not hold the lock");
+    assert_refused(
         "postgres",
         &database,
         &set("fencing_token = fencing_token + 1"),
@@ -101,15 +101,15 @@ async fn the_head_moves_only_under_the_lock_and_only_on() {
         "position = 2, leaf = sha256('x'), root = sha256('r'), fencing_token = fencing_token + 1",
     ] {
         let sql = format!("{LOCK} {}", set(wrong));
-        refused("postgres", &database, &sql, "only moves on");
+        assert_refused("postgres", &database, &sql, "only moves on");
     }
     let not_durable = format!("{LOCK} SET synchronous_commit = off; {}", set(forward));
-    refused("postgres", &database, &not_durable, "would not be durable");
-    refused("postgres", &database, &format!("{LOCK} {}", set(forward)), "but 0 entries came");
+    assert_refused("postgres", &database, &not_durable, "would not be durable");
+    assert_refused("postgres", &database, &format!("{LOCK} {}", set(forward)), "but 0 entries came");
 }
 
 #[tokio::test]
-async fn a_move_of_the_head_has_exactly_its_entries() {
+async fn advancing_the_head_requires_exactly_the_matching_entries() {
     let database = closed_log().await;
     let entry = |position: u32| {
         format!(
@@ -131,20 +131,20 @@ async fn a_move_of_the_head_has_exactly_its_entries() {
         &[move_head(3, "e"), entry(2), entry(4)],
         &[move_head(2, "e"), entry(4)],
     ] {
-        refused("postgres", &database, &transaction(sql), "entries came");
+        assert_refused("postgres", &database, &transaction(sql), "entries came");
     }
     let other_leaf = transaction(&[move_head(2, "f"), entry(2)]);
-    refused("postgres", &database, &other_leaf, "a leaf that is not");
+    assert_refused("postgres", &database, &other_leaf, "a leaf that is not");
     // Taking a fencing token also updates the head row, but doesn't advance it, so it permits no
     // entries.
     let fencing_token = "SELECT strongroom_log.take_fencing_token();".to_owned();
-    refused("postgres", &database, &transaction(&[fencing_token, entry(2)]), "entries came");
+    assert_refused("postgres", &database, &transaction(&[fencing_token, entry(2)]), "entries came");
 }
 
 /// The role that writes the log has no direct write access to the tables, and its functions require
 /// the lock.
 #[tokio::test]
-async fn the_sequencer_role_writes_only_by_its_function() {
+async fn the_sequencer_role_writes_only_through_its_functions() {
     let database = closed_log().await;
     let sequencer = "SET ROLE strongroom_sequencer;";
     for sql in [
@@ -163,9 +163,9 @@ async fn the_sequencer_role_writes_only_by_its_function() {
         );
     }
     let without_lock = format!("{sequencer} {APPEND}");
-    refused("postgres", &database, &without_lock, "does not hold the lock");
+    assert_refused("postgres", &database, &without_lock, "does not hold the lock");
     let take = format!("{sequencer} SELECT strongroom_log.take_fencing_token()");
-    refused("postgres", &database, &take, "does not hold the lock");
+    assert_refused("postgres", &database, &take, "does not hold the lock");
     // With the lock, the same statement succeeds.
     let with_lock = format!("{sequencer} {LOCK} {APPEND}");
     assert_eq!(shared().sql(&database, &with_lock).lines().last(), Some("t"));
@@ -174,7 +174,7 @@ async fn the_sequencer_role_writes_only_by_its_function() {
 }
 
 #[tokio::test]
-async fn readers_read_and_strangers_do_not() {
+async fn the_reader_role_is_read_only_and_other_roles_have_no_access() {
     let database = closed_log().await;
     shared().sql(
         &database,
@@ -184,18 +184,18 @@ async fn readers_read_and_strangers_do_not() {
         ),
     );
     let auditor = format!("auditor_{database}");
-    let stranger = format!("stranger_{database}");
+    let unprivileged = format!("stranger_{database}");
     let count = "SELECT count(*) FROM strongroom_log.entries";
     assert_eq!(shared().try_sql(&auditor, &database, count).unwrap(), "1");
-    refused(&stranger, &database, count, "permission denied");
-    refused(
-        &stranger,
+    assert_refused(&unprivileged, &database, count, "permission denied");
+    assert_refused(
+        &unprivileged,
         &database,
         "SELECT strongroom_log.take_fencing_token()",
         "permission denied",
     );
-    refused(&auditor, &database, APPEND, "permission denied");
-    refused(&auditor, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
+    assert_refused(&auditor, &database, APPEND, "permission denied");
+    assert_refused(&auditor, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
     let url = shared().url(&auditor, &database);
     let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 1);
@@ -203,8 +203,8 @@ async fn readers_read_and_strangers_do_not() {
 
 /// A superuser can disable the triggers, but an audit then detects the tampering.
 #[tokio::test]
-async fn what_was_changed_with_the_protection_off_is_found() {
-    for (change, says) in [
+async fn tampering_with_triggers_disabled_is_detected() {
+    for (change, expected) in [
         ("UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 2", "payload"),
         ("DELETE FROM strongroom_log.entries WHERE position = 2", "2"),
         ("DELETE FROM strongroom_log.entries WHERE position = 3", "its head is at 3"),
@@ -221,7 +221,7 @@ async fn what_was_changed_with_the_protection_off_is_found() {
         let mut audit =
             PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
         let error = audit_all(&mut audit).await.unwrap_err().to_string();
-        assert!(error.contains(says), "{change}: {error}");
+        assert!(error.contains(expected), "{change}: {error}");
     }
 }
 
@@ -230,8 +230,8 @@ async fn refused_attempts_do_not_stop_the_log() {
     let url = shared().database();
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    refused("postgres", database(&url), "DELETE FROM strongroom_log.entries", "append-only");
-    refused("postgres", database(&url), APPEND, "does not hold the lock");
+    assert_refused("postgres", database(&url), "DELETE FROM strongroom_log.entries", "append-only");
+    assert_refused("postgres", database(&url), APPEND, "does not hold the lock");
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }

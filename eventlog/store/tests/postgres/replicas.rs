@@ -25,7 +25,7 @@ fn new_value() -> Vec<Change> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_several_hosts_the_only_primary_is_used() {
+async fn a_multi_host_url_requires_exactly_one_primary() {
     let primary = Cluster::start();
     let url = primary.database();
     drop(open(&url).await);
@@ -54,7 +54,7 @@ async fn of_several_hosts_the_only_primary_is_used() {
 }
 
 /// Runs `commit`, and cancels its statement as soon as it is waiting for a synchronous replica.
-async fn canceled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
+async fn cancel_replication_wait<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
     let cancel =
         "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     let canceling = async {
@@ -70,7 +70,7 @@ async fn canceled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
 /// If the wait for a replica is canceled, PostgreSQL commits locally and only emits a warning. A
 /// failover could lose that commit, so it must not be acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
+async fn a_commit_whose_replication_wait_was_canceled_is_not_acknowledged() {
     let cluster = Cluster::start();
     let url = cluster.database();
     // The log must see the warning even if the database's default suppresses it.
@@ -80,16 +80,16 @@ async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
     let options = StoreOptions::default();
     let location = LogLocation::Postgres(url.clone());
     let values = location.key_values(&options, "unused".as_ref()).await.unwrap();
-    assert!(log.commits_alone().await.unwrap());
+    assert!(log.commits_without_replica().await.unwrap());
     cluster.sql("postgres", "ALTER SYSTEM SET synchronous_standby_names = 'missing'");
     cluster.sql("postgres", "SELECT pg_reload_conf()");
-    while log.commits_alone().await.unwrap() {
+    while log.commits_without_replica().await.unwrap() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     // Commits wait only after the checkpointer has read the setting.
     cluster.sql("postgres", "CHECKPOINT");
 
-    let error = canceled(&cluster, values.write(new_value())).await.unwrap_err();
+    let error = cancel_replication_wait(&cluster, values.write(new_value())).await.unwrap_err();
     assert!(error.to_string().contains("replica"), "{error}");
 
     let idempotency = Some(Idempotency {
@@ -99,7 +99,7 @@ async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
         outcome: b"done".to_vec(),
     });
     let append = Append { idempotency, ..append_after(log.head(), &["a"]) };
-    let appended = canceled(&cluster, log.append(append)).await;
+    let appended = cancel_replication_wait(&cluster, log.append(append)).await;
     let Err(AppendError::Stopped { reason }) = appended else { panic!("{appended:?}") };
     assert!(reason.contains("replica"), "{reason}");
     // The primary has the entry, but neither reads nor idempotent retries may expose it.
@@ -113,6 +113,6 @@ async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
     {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let error = canceled(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
+    let error = cancel_replication_wait(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
     assert!(error.to_string().contains("replica"), "{error}");
 }

@@ -10,16 +10,16 @@ use crate::writer::{Acknowledged, Writer, check};
 
 /// Each kill stops the writer's log, so every round starts a new writer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_log_opens_again_whole_after_its_server_is_killed() {
+async fn the_log_reopens_intact_after_its_server_is_killed() {
     let cluster = Cluster::start();
     let url = cluster.database();
     let mut acknowledged = Acknowledged::new();
     for round in 0..3 {
         let mut writer = Writer::start(&url, &format!("writer{round}"));
-        writer.serves();
-        writer.acknowledges(1 + round * 200);
+        writer.wait_until_serving();
+        writer.wait_for_acks(1 + round * 200);
         cluster.kill();
-        writer.stops();
+        writer.wait_until_stopped();
         cluster.restart();
         acknowledged.append(&mut writer.acknowledged);
         check(&url, &acknowledged).await;

@@ -14,7 +14,7 @@ use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_sequencer_is_refused_while_the_first_lives() {
+async fn a_second_sequencer_is_refused_while_the_first_is_open() {
     let url = shared().database();
     let log = open(&url).await;
     let second = PostgresLog::open(&url, &StoreOptions::default()).await.map(|_| ());
@@ -42,18 +42,18 @@ async fn a_log_stays_open_while_all_requests_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_the_active_one_is_killed_the_other_takes_over() {
+async fn the_standby_takes_over_when_the_active_writer_is_killed() {
     let url = shared().database();
     let mut acknowledged = Acknowledged::new();
     let mut active = Writer::start(&url, "first");
-    active.serves();
+    active.wait_until_serving();
     for name in ["second", "third", "fourth"] {
         let mut standby = Writer::start(&url, name);
-        active.acknowledges(150);
+        active.wait_for_acks(150);
         active.kill();
         acknowledged.append(&mut active.acknowledged);
-        standby.serves();
-        standby.acknowledges(50);
+        standby.wait_until_serving();
+        standby.wait_for_acks(50);
         active = standby;
     }
     active.kill();
@@ -67,15 +67,15 @@ async fn when_the_active_one_is_killed_the_other_takes_over() {
 async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
     let url = shared().database();
     let mut old = Writer::start(&url, "old");
-    old.serves();
-    old.acknowledges(50);
+    old.wait_until_serving();
+    old.wait_for_acks(50);
     old.signal("STOP");
     let mut new = Writer::start(&url, "new");
-    new.serves();
-    new.acknowledges(50);
+    new.wait_until_serving();
+    new.wait_for_acks(50);
     old.signal("CONT");
-    old.stops();
-    new.acknowledges(50);
+    old.wait_until_stopped();
+    new.wait_for_acks(50);
     new.kill();
     let mut acknowledged = std::mem::take(&mut old.acknowledged);
     acknowledged.append(&mut new.acknowledged);
@@ -85,7 +85,7 @@ async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
 /// The log stays stopped after losing its session, because the last commit may or may not have
 /// succeeded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_session_stops_the_log_for_good() {
+async fn a_lost_session_stops_the_log_permanently() {
     let url = shared().database();
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();

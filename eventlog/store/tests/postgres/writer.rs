@@ -33,7 +33,7 @@ async fn writer_process() {
     let Ok(url) = std::env::var(LOG) else { return };
     let name = std::env::var(NAME).unwrap();
     let log = open_when_free(&url, TIMEOUT).await;
-    say("serving");
+    report("serving");
     let log = Arc::new(Shared::new(Arc::new(log)));
     let writers: Vec<_> = (0..WRITERS)
         .map(|number| tokio::spawn(write(Arc::clone(&log), format!("{name}:{number}"))))
@@ -41,11 +41,11 @@ async fn writer_process() {
     for writer in writers {
         writer.await.unwrap();
     }
-    say("stopped");
+    report("stopped");
 }
 
 /// Reports a line to the parent, in a single write so that a kill cannot leave it truncated.
-fn say(line: &str) {
+fn report(line: &str) {
     std::io::stdout().lock().write_all(format!("says {line}\n").as_bytes()).unwrap();
 }
 
@@ -57,7 +57,7 @@ async fn write(log: Arc<Shared>, caller: String) {
         match log.append(|head| request(head, &caller, number)).await {
             Ok(appended) => {
                 let position = appended.head.position;
-                say(&format!("acknowledged {caller} {number} {position}"));
+                report(&format!("acknowledged {caller} {number} {position}"));
             }
             Err(AppendError::Stopped { .. }) => return,
             Err(other) => panic!("{other}"),
@@ -111,12 +111,12 @@ impl Writer {
     }
 
     /// Waits until the writer has opened the log.
-    pub(crate) fn serves(&mut self) {
+    pub(crate) fn wait_until_serving(&mut self) {
         while self.next().expect("the writer exited before it opened the log") != "serving" {}
     }
 
     /// Waits until `more` additional appends have been acknowledged.
-    pub(crate) fn acknowledges(&mut self, more: usize) {
+    pub(crate) fn wait_for_acks(&mut self, more: usize) {
         let enough = self.acknowledged.len() + more;
         while self.acknowledged.len() < enough {
             self.next().expect("the writer exited early");
@@ -124,7 +124,7 @@ impl Writer {
     }
 
     /// Drains the writer's output, and asserts that it exited cleanly because its log stopped.
-    pub(crate) fn stops(&mut self) {
+    pub(crate) fn wait_until_stopped(&mut self) {
         let mut last = String::new();
         while let Some(line) = self.next() {
             last = line;

@@ -58,7 +58,7 @@ fn header(commitments: &Commitments, number: u128) -> ClientHeader {
 }
 
 #[test]
-fn everybody_can_check_that_wallets_hold_what_clients_are_owed() {
+fn reserves_covering_liabilities_are_publicly_verifiable() {
     let (amounts, claims) = hidden(facts());
     let commitments = &amounts.commitments;
     assert_eq!(String::from_utf8(commitments.encode()).unwrap(), GOLDEN);

@@ -18,7 +18,7 @@ use clap::{Args, Parser, Subcommand};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks, Robbery};
 use strongroom_sandbox::installed::is_installed;
-use strongroom_sandbox::journey::address_of_nobody;
+use strongroom_sandbox::journey::unowned_address;
 
 use lifecycle::DeploymentDirectory;
 
@@ -131,7 +131,7 @@ fn setup_hsm(desk: &Desk) {
 
 fn setup_approval_workflows(desk: &Desk) {
     let destinations: Vec<_> =
-        desk.networks.iter().map(|network| (*network, address_of_nobody(*network))).collect();
+        desk.networks.iter().map(|network| (*network, unowned_address(*network))).collect();
     desk.allow(&destinations);
     let version = desk.initiator().get("/policy").ok()["version"].take();
     println!(

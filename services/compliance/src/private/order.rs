@@ -128,7 +128,7 @@ fn add_record(
     now: Timestamp,
 ) -> Result<(), StoreError> {
     let client = store.client_of(subject)?;
-    let nobody = || StoreError::Refused(format!("nothing is known about {subject}"));
+    let unknown_subject = || StoreError::Refused(format!("nothing is known about {subject}"));
     let record = Record::json(subject, Purpose::Identity, kind, now, content)?;
-    store.add(client.ok_or_else(nobody)?, &record, now).map(drop)
+    store.add(client.ok_or_else(unknown_subject)?, &record, now).map(drop)
 }

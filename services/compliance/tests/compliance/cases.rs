@@ -33,7 +33,7 @@ async fn stopped(is_suspicious: bool) -> (VaspServers, ScreeningSubject) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_can_tell_a_suspicion_from_the_sample() {
+async fn a_suspicion_is_indistinguishable_from_the_sample() {
     let (suspicious, transfer) = stopped(true).await;
     let (sampled, _) = stopped(false).await;
     let waits = Some(ScreeningVerdict::Waiting(Party::Human));

@@ -15,7 +15,7 @@ use strongroom_chains_testkit::{
     ids::{ETH, SECURITY_OFFICER, transfer},
     scenario::{self, HALF},
     signing::{
-        ETH_SEED, STRANGER_SEED, compressed_key, eth_keys, ltc_keys, secret_key, sign_low_s,
+        ETH_SEED, EXTERNAL_SEED, compressed_key, eth_keys, ltc_keys, secret_key, sign_low_s,
     },
 };
 use strongroom_compliance::{
@@ -57,7 +57,7 @@ fn stranger() -> Address {
 async fn agree_and_pay(loses_calls: bool) -> [VaspServers; 2] {
     let sender = vasp().await;
     // The payee's VASP has the two keys the other way round, so that its wallet has the address that the sender pays.
-    let other = scenario::unfunded_with(&[ltc_keys(), eth_keys::<STRANGER_SEED, ETH_SEED>()]);
+    let other = scenario::unfunded_with(&[ltc_keys(), eth_keys::<EXTERNAL_SEED, ETH_SEED>()]);
     let payee = VaspServers::open("5493001KJTIIGC8Y1R12", "Jones, Bob", other).await;
     sender.admit(&payee.known_as).await;
     payee.admit(&sender.known_as).await;
@@ -374,7 +374,7 @@ async fn the_access_log_says_who_read_names_by_a_command() {
 }
 
 /// Signs a text as a client's own wallet does, with the key of this seed.
-/// [`VaspServers::pay`] pays to the address of [`STRANGER_SEED`].
+/// [`VaspServers::pay`] pays to the address of [`EXTERNAL_SEED`].
 pub(crate) async fn signed(vasp: &VaspServers, seed: u8, text: &str) -> String {
     let ledger = vasp.ledger.lock().await;
     let sender = WalletContext::from_state(&ledger.state, ETH.wallet()).unwrap().sender();
@@ -403,13 +403,13 @@ async fn a_signature_proves_one_address_of_one_client() {
 
     let own_address = (CLIENT, ETH.network, &address);
     let text = vasp.store().challenge(own_address).unwrap();
-    let right = signed(&vasp, STRANGER_SEED, &text).await;
+    let right = signed(&vasp, EXTERNAL_SEED, &text).await;
     let refused = |own_address, signature: &str| {
         vasp.store().prove(own_address, signature).unwrap_err().to_string()
     };
     let other = signed(&vasp, 9, &text).await;
     assert!(refused(own_address, &other).contains("make a test payment"));
-    let earlier = signed(&vasp, STRANGER_SEED, &text.replace("Date: 20", "Date: 19")).await;
+    let earlier = signed(&vasp, EXTERNAL_SEED, &text.replace("Date: 20", "Date: 19")).await;
     assert!(refused(own_address, &earlier).contains(&text));
     for others in
         [(ClientId(Uuid::from_u128(9)), network, &address), (CLIENT, network, &stranger())]

@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn quorums_that_nobody_could_reach_are_refused() {
+    fn unreachable_quorums_are_refused() {
         let strangers = QUORUMS.replace("treasury", "nobody");
         let refusal = |quorums: &str| {
             draft(&specification(quorums)).err().unwrap().downcast::<Refusal>().unwrap()

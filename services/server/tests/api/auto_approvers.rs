@@ -408,8 +408,8 @@ async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
 async fn an_auto_approver_signs_nothing_while_the_accounting_is_down() {
     let proxied = ProxiedServer::open().await;
     let proposal = proxied.request(&proxied.withdrawal("payout", 1_000_000)).await;
-    let nobody = "http://127.0.0.1:1/orders".to_owned();
-    proxied.follow_asking(nobody, proxied.await_retry(&proposal)).await;
+    let unreachable_url = "http://127.0.0.1:1/orders".to_owned();
+    proxied.follow_asking(unreachable_url, proxied.await_retry(&proposal)).await;
     assert_eq!(proxied.signatures(), 0);
     proxied.server.stop().await;
 }

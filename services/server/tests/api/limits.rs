@@ -168,7 +168,7 @@ async fn requests_that_stop_payments_are_served_under_any_load() {
 }
 
 #[tokio::test]
-async fn one_callers_long_polls_delay_nobody_else() {
+async fn one_callers_long_polls_delay_no_other_caller() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nin_flight = 8\n").await;
     let eve = home.token("eve");

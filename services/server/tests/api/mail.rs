@@ -190,7 +190,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
 }
 
 #[tokio::test]
-async fn a_refused_address_raises_an_alert_and_stops_nobody() {
+async fn a_refused_address_raises_an_alert_and_blocks_no_other_recipient() {
     let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;

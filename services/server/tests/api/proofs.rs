@@ -139,7 +139,7 @@ async fn the_server_checks_controls_by_itself() {
 }
 
 #[tokio::test]
-async fn anybody_can_rebuild_the_tree_from_its_tiles() {
+async fn a_client_can_rebuild_the_tree_from_its_tiles() {
     let home = ServerHome::new();
     let (server, _witnesses) = witnessed(&home, "").await;
     let policy = policy(&server, &home).await;

@@ -54,7 +54,7 @@ async fn every_route_does_what_the_policy_decides() {
                 server.send(method, &concrete(path), headers, "").await
             };
             let stranger = ask(None).await;
-            if policy.permits_anybody(name) {
+            if policy.is_public(name) {
                 let refused = stranger.body["code"] == "role-missing";
                 assert!(!refused, "{method} {path}: {stranger:?}");
                 continue;

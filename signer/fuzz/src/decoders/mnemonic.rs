@@ -17,19 +17,19 @@ static SPLIT: LazyLock<Split> =
 /// whole input is the mnemonic.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((how, rest)) = bytes.split_first() else { return false };
-    let right = SPLIT.shards[0].to_text();
+    let original = SPLIT.shards[0].to_text();
     let bytes =
-        if *how < 32 { super::patched(right.expose().as_bytes(), rest) } else { bytes.to_vec() };
+        if *how < 32 { super::patched(original.expose().as_bytes(), rest) } else { bytes.to_vec() };
     let Ok(text) = String::from_utf8(bytes) else { return false };
     let text = SecretText::new(text);
     let Ok(mnemonic) = SeedPhrase::parse(&text) else { return false };
-    let spelt = mnemonic.to_text();
+    let normalized = mnemonic.to_text();
     assert_eq!(
-        SeedPhrase::parse(&spelt).ok().unwrap().entropy().expose(),
+        SeedPhrase::parse(&normalized).ok().unwrap().entropy().expose(),
         mnemonic.entropy().expose()
     );
     if *how < 32 {
-        let same = spelt.expose() == right.expose();
+        let same = normalized.expose() == original.expose();
         assert_eq!(check(PROTOCOL, &SPLIT.commitment, 1, &text).is_ok(), same);
         let shards = BackupShards::from([(1, text), (2, SPLIT.shards[1].to_text())]);
         assert_eq!(rebuild(PROTOCOL, &SPLIT.commitment, &shards).is_ok(), same);

@@ -46,7 +46,7 @@ pub const ALL: &[(&str, Decoder)] = &[
     ("round", rounds::deliver),
     ("package", packages::read),
     ("transaction", transactions::unsigned),
-    ("psbt", transactions::offered),
+    ("psbt", transactions::psbt),
     ("signed", transactions::signed),
     ("text", texts::read),
     ("envelope", envelopes::open),
@@ -73,13 +73,13 @@ fn patched(message: &[u8], patch: &[u8]) -> Vec<u8> {
     let [high, middle, low, how, rest @ ..] = patch else { return message.to_vec() };
     let mut bytes = message.to_vec();
     let position = u32::from_be_bytes([0, *high, *middle, *low]);
-    let place = usize::try_from(position).unwrap() % (bytes.len() + 1);
+    let offset = usize::try_from(position).unwrap() % (bytes.len() + 1);
     match how % 5 {
-        0 => bytes[place..].iter_mut().zip(rest).for_each(|(byte, new)| *byte = *new),
-        1 => drop(bytes.splice(place..place, rest.iter().copied())),
-        2 => bytes.truncate(place),
-        3 => bytes.extend_from_within(place..),
-        _ => bytes[place..].iter_mut().zip(rest).for_each(|(byte, bits)| *byte ^= bits),
+        0 => bytes[offset..].iter_mut().zip(rest).for_each(|(byte, new)| *byte = *new),
+        1 => drop(bytes.splice(offset..offset, rest.iter().copied())),
+        2 => bytes.truncate(offset),
+        3 => bytes.extend_from_within(offset..),
+        _ => bytes[offset..].iter_mut().zip(rest).for_each(|(byte, bits)| *byte ^= bits),
     }
     bytes
 }

@@ -12,23 +12,23 @@ use strongroom_signer::dkls::DklsPublic;
 
 /// Tries the input as each kind of package and key, and returns whether any accepted it.
 pub(super) fn read(bytes: &[u8]) -> bool {
-    let mut taken = false;
+    let mut accepted = false;
     if let Ok(public) = read_package::<Taproot>(bytes) {
         assert_eq!(public.serialize().unwrap(), bytes);
         assert!(participants(&public).into_iter().all(|id| verifying_share(&public, id).is_ok()));
-        taken = true;
+        accepted = true;
     }
     if let Ok(public) = DklsPublic::from_bytes(bytes) {
         assert_eq!(public.to_bytes().unwrap(), bytes);
         assert!(public.threshold() >= 2 && public.threshold() <= public.participants());
-        taken = true;
+        accepted = true;
     }
     if let Ok(key) = GroupKey::from_bytes(bytes) {
         assert_eq!(key.to_bytes().as_slice(), bytes);
-        taken = true;
+        accepted = true;
     }
     for protocol in Protocol::ALL {
-        taken |= DevicePublicKey::parse(protocol, &Bytes(bytes.to_vec())).is_ok();
+        accepted |= DevicePublicKey::parse(protocol, &Bytes(bytes.to_vec())).is_ok();
     }
-    taken
+    accepted
 }

@@ -53,40 +53,40 @@ impl PreparedReceiver {
 /// A kind of message: its protocol, its round, and whether it is a broadcast or private.
 pub struct Kind {
     pub name: &'static str,
-    prepare: fn(Place) -> PreparedReceiver,
-    place: Place,
+    prepare: fn(Target) -> PreparedReceiver,
+    target: Target,
 }
 
 impl Kind {
     /// Runs the protocol up to this message.
     pub fn prepare(&self) -> PreparedReceiver {
-        (self.prepare)(self.place)
+        (self.prepare)(self.target)
     }
 }
 
 /// Identifies participant 2's message within a protocol run.
 #[derive(Clone, Copy)]
-struct Place {
+struct Target {
     round: usize,
     private: bool,
     receiver: u16,
 }
 
-const fn broadcast(round: usize) -> Place {
-    Place { round, private: false, receiver: 1 }
+const fn broadcast(round: usize) -> Target {
+    Target { round, private: false, receiver: 1 }
 }
 
-const fn private(round: usize) -> Place {
-    Place { round, private: true, receiver: 1 }
+const fn private(round: usize) -> Target {
+    Target { round, private: true, receiver: 1 }
 }
 
 /// Redirects the message to participant 3, the one that joins.
-const fn to_joiner(place: Place) -> Place {
-    Place { receiver: 3, ..place }
+const fn to_joiner(target: Target) -> Target {
+    Target { receiver: 3, ..target }
 }
 
-const fn kind(name: &'static str, prepare: fn(Place) -> PreparedReceiver, place: Place) -> Kind {
-    Kind { name, prepare, place }
+const fn kind(name: &'static str, prepare: fn(Target) -> PreparedReceiver, target: Target) -> Kind {
+    Kind { name, prepare, target }
 }
 
 /// Every kind of message that is fuzzed. An input's first byte indexes this list.
@@ -152,7 +152,7 @@ enum Ended {
 }
 
 /// Runs all participants honestly up to the target's round, or to completion if there is no target.
-fn run(started: Started, place: Option<Place>) -> Ended {
+fn run(started: Started, target: Option<Target>) -> Ended {
     let mut participants: BTreeMap<u16, (Box<dyn Round>, RoundOutput)> =
         (1..).zip(started).collect();
     let mut history = Vec::new();
@@ -167,10 +167,10 @@ fn run(started: Started, place: Option<Place>) -> Ended {
             }
             waiting.insert(id, round);
         }
-        if let Some(place) = place.filter(|place| place.round == round) {
-            let receiver = waiting.remove(&place.receiver).unwrap();
-            let private_messages = messages.remove(&place.receiver).unwrap_or_default();
-            return Ended::Waiting(delivery(receiver, place, broadcasts, private_messages));
+        if let Some(target) = target.filter(|target| target.round == round) {
+            let receiver = waiting.remove(&target.receiver).unwrap();
+            let private_messages = messages.remove(&target.receiver).unwrap_or_default();
+            return Ended::Waiting(delivery(receiver, target, broadcasts, private_messages));
         }
         participants = BTreeMap::new();
         let mut shares = Vec::new();
@@ -204,22 +204,22 @@ fn finish(
     private_messages: &ByParticipant<Secret>,
 ) -> Result<RoundOutcome, RoundError> {
     let none = ByParticipant::new();
-    let is_silent = receiver.expected_senders().broadcasts.is_empty();
-    let broadcasts = if is_silent { &none } else { broadcasts };
+    let expects_no_broadcasts = receiver.expected_senders().broadcasts.is_empty();
+    let broadcasts = if expects_no_broadcasts { &none } else { broadcasts };
     receiver.finish(&RoundInput { broadcasts, private_messages })
 }
 
 /// Captures a receiver and its inputs, so that participant 2's message can be substituted later.
 fn delivery(
     receiver: Box<dyn Round>,
-    place: Place,
+    target: Target,
     mut broadcasts: ByParticipant<Vec<u8>>,
     mut private_messages: ByParticipant<Secret>,
 ) -> PreparedReceiver {
     let honest =
-        if place.private { private_messages[&2].expose().to_vec() } else { broadcasts[&2].clone() };
+        if target.private { private_messages[&2].expose().to_vec() } else { broadcasts[&2].clone() };
     let receive = move |message| {
-        if place.private {
+        if target.private {
             private_messages.insert(2, Secret::new(message));
         } else {
             broadcasts.insert(2, message);
@@ -231,10 +231,10 @@ fn delivery(
     PreparedReceiver { honest, receive: Box::new(receive) }
 }
 
-fn run_until(started: Started, place: Place) -> PreparedReceiver {
-    match run(started, Some(place)) {
+fn run_until(started: Started, target: Target) -> PreparedReceiver {
+    match run(started, Some(target)) {
         Ended::Waiting(delivery) => delivery,
-        Ended::Shares(_) | Ended::Signed(_) => panic!("over before round {}", place.round),
+        Ended::Shares(_) | Ended::Signed(_) => panic!("over before round {}", target.round),
     }
 }
 
@@ -249,16 +249,16 @@ fn started_ceremony(protocol: &dyn ThresholdProtocol, count: u16) -> Started {
     (1..=count).map(begin).collect()
 }
 
-fn taproot_generation(place: Place) -> PreparedReceiver {
-    run_until(started_ceremony(&TAPROOT, 2), place)
+fn taproot_generation(target: Target) -> PreparedReceiver {
+    run_until(started_ceremony(&TAPROOT, 2), target)
 }
 
-fn ed25519_generation(place: Place) -> PreparedReceiver {
-    run_until(started_ceremony(&ED25519, 2), place)
+fn ed25519_generation(target: Target) -> PreparedReceiver {
+    run_until(started_ceremony(&ED25519, 2), target)
 }
 
-fn dkls_generation(place: Place) -> PreparedReceiver {
-    run_until(started_ceremony(&Dkls23, 2), place)
+fn dkls_generation(target: Target) -> PreparedReceiver {
+    run_until(started_ceremony(&Dkls23, 2), target)
 }
 
 /// Runs an honest DKG and returns the shares.
@@ -290,7 +290,7 @@ fn signing(
     protocol: Protocol,
     shares: &[Arc<dyn KeyShare>],
     path: Option<KeyPath>,
-    place: Place,
+    target: Target,
 ) -> PreparedReceiver {
     let payloads = vec![SigningPayload { path, message: vec![7; 32] }];
     let session =
@@ -298,8 +298,8 @@ fn signing(
     let begin = |share: &Arc<dyn KeyShare>| share.start_signing(&session).unwrap();
     let started = shares.iter().take(2).map(begin).collect();
     let last = if protocol == Protocol::Dkls23Secp256k1 { 3 } else { 2 };
-    if place.round < last {
-        return run_until(started, place);
+    if target.round < last {
+        return run_until(started, target);
     }
     let Ended::Signed(mut rounds) = run(started, None) else { panic!() };
     let honest = rounds.last().unwrap()[&2].clone();
@@ -317,17 +317,17 @@ fn signing(
     PreparedReceiver { honest, receive: Box::new(receive) }
 }
 
-fn frost_signing(place: Place) -> PreparedReceiver {
+fn frost_signing(target: Target) -> PreparedReceiver {
     let path = Some(KeyPath { change: 0, index: 0 });
-    signing(Protocol::FrostSecp256k1Tr, &FROST, path, place)
+    signing(Protocol::FrostSecp256k1Tr, &FROST, path, target)
 }
 
-fn ed25519_signing(place: Place) -> PreparedReceiver {
-    signing(Protocol::FrostEd25519, &ED, None, place)
+fn ed25519_signing(target: Target) -> PreparedReceiver {
+    signing(Protocol::FrostEd25519, &ED, None, target)
 }
 
-fn dkls_signing(place: Place) -> PreparedReceiver {
-    signing(Protocol::Dkls23Secp256k1, &DKLS, None, place)
+fn dkls_signing(target: Target) -> PreparedReceiver {
+    signing(Protocol::Dkls23Secp256k1, &DKLS, None, target)
 }
 
 /// Prepares a receiver in a refresh among `count` participants. If `held` has fewer shares than
@@ -336,7 +336,7 @@ fn change(
     protocol: &dyn ThresholdProtocol,
     held: &[Arc<dyn KeyShare>],
     count: u16,
-    place: Place,
+    target: Target,
 ) -> PreparedReceiver {
     let package = held[0].public_key_package();
     let joining = (held.len() < usize::from(count)).then_some(count);
@@ -348,17 +348,17 @@ fn change(
         let input = own.as_ref().map_or(joining, CeremonyInput::Share);
         protocol.start_ceremony(input, &plan).unwrap()
     };
-    run_until((1..=count).map(begin).collect(), place)
+    run_until((1..=count).map(begin).collect(), target)
 }
 
-fn frost_refresh(place: Place) -> PreparedReceiver {
-    change(&TAPROOT, &FROST, 3, place)
+fn frost_refresh(target: Target) -> PreparedReceiver {
+    change(&TAPROOT, &FROST, 3, target)
 }
 
-fn frost_repair(place: Place) -> PreparedReceiver {
-    change(&TAPROOT, &FROST[..2], 3, place)
+fn frost_repair(target: Target) -> PreparedReceiver {
+    change(&TAPROOT, &FROST[..2], 3, target)
 }
 
-fn dkls_repair(place: Place) -> PreparedReceiver {
-    change(&Dkls23, &DKLS, 3, place)
+fn dkls_repair(target: Target) -> PreparedReceiver {
+    change(&Dkls23, &DKLS, 3, target)
 }

@@ -15,28 +15,28 @@ use strongroom_domain::Network;
 
 /// Decodes an unsigned transaction as the log stores it. It must re-encode to the same bytes.
 pub(super) fn unsigned(bytes: &[u8]) -> bool {
-    let mut taken = false;
+    let mut accepted = false;
     for network in Network::ALL {
         let chain = ethereum::Chain::for_network(network).ok();
         if let Some(Ok(read)) = chain.map(|chain| ethereum::UnsignedTx::parse(chain, bytes)) {
             assert_eq!(read.to_bytes().as_slice(), bytes);
             let _ = (read.pays(), read.fee());
-            taken = true;
+            accepted = true;
         }
         let Ok(chain) = Chain::for_network(network) else { continue };
         if let Ok(read) = UnsignedTx::parse(chain, bytes) {
             assert_eq!(read.to_bytes().as_slice(), bytes);
             let _ = (read.fee(), read.rate());
-            taken = true;
+            accepted = true;
         }
         if let Ok(read) = multisig::UnsignedTx::parse(chain, bytes) {
             assert_eq!(read.to_bytes().as_slice(), bytes);
             let _ = (read.outputs(), read.fee(), read.payloads(0));
             assert!(multisig::UnsignedTx::is_multisig(bytes));
-            taken = true;
+            accepted = true;
         }
     }
-    taken
+    accepted
 }
 
 /// The multisig wallets that the seeds belong to.
@@ -46,8 +46,8 @@ static DESCRIPTORS: LazyLock<Vec<Descriptor>> = LazyLock::new(|| {
 });
 
 /// Decodes a PSBT from a cosigner's device or another wallet.
-pub(super) fn offered(bytes: &[u8]) -> bool {
-    let mut taken = false;
+pub(super) fn psbt(bytes: &[u8]) -> bool {
+    let mut accepted = false;
     for descriptor in &*DESCRIPTORS {
         for network in [Network::BITCOIN, Network::BITCOIN_REGTEST, Network::LITECOIN_REGTEST] {
             let chain = Chain::for_network(network).unwrap();
@@ -59,10 +59,10 @@ pub(super) fn offered(bytes: &[u8]) -> bool {
             let again = PartlySigned::read(chain, descriptor, plain.as_slice()).unwrap();
             assert_eq!(again.unsigned, read.unsigned);
             assert!(again.signatures.is_empty());
-            taken = true;
+            accepted = true;
         }
     }
-    taken
+    accepted
 }
 
 /// Decodes a signed transaction as a node returns it. No input may cause a panic.

@@ -14,17 +14,17 @@ use super::{HsmError, error::AttemptError, keys::attributes};
 
 /// The usage attributes that a single-purpose key must and must not have.
 pub(super) struct Purpose {
-    required: &'static [Demand],
+    required: &'static [Requirement],
     /// These may be absent, because HSMs omit attributes that don't apply to a key type.
-    forbidden: &'static [Demand],
+    forbidden: &'static [Requirement],
 }
 
 /// An attribute, its required value, and the error message if it has a different one.
-type Demand = (AttributeType, bool, &'static str);
+type Requirement = (AttributeType, bool, &'static str);
 
 /// Together these show that the key has never been exposed outside an HSM. An attribute that the
 /// HSM doesn't report fails the check.
-const REQUIRED_FOR_ALL: [Demand; 6] = [
+const REQUIRED_FOR_ALL: [Requirement; 6] = [
     (AttributeType::Private, true, "CKA_PRIVATE is not set: the key needs no login"),
     (AttributeType::Sensitive, true, "CKA_SENSITIVE is not set"),
     (AttributeType::Extractable, false, "CKA_EXTRACTABLE is set"),
@@ -68,8 +68,8 @@ pub(super) fn check_attributes(
     purpose: &Purpose,
 ) -> Result<(), AttemptError> {
     let required = || REQUIRED_FOR_ALL.iter().chain(purpose.required);
-    let all_demands = || required().chain(purpose.forbidden);
-    let kinds: Vec<_> = all_demands().map(|(kind, _, _)| *kind).collect();
+    let all_requirements = || required().chain(purpose.forbidden);
+    let kinds: Vec<_> = all_requirements().map(|(kind, _, _)| *kind).collect();
     let attributes = attributes(session, handle, &kinds)?;
     let value = |kind: AttributeType| {
         let attribute = attributes.iter().find(|attribute| attribute.attribute_type() == kind);

@@ -72,10 +72,10 @@ pub enum HsmError {
     #[error(
         "the data was not encrypted with the HSM's key {id} for this purpose, or it was changed"
     )]
-    Unopened { id: Uuid },
+    DecryptionFailed { id: Uuid },
     /// The ciphertext's header names the wrapping key `other` instead of `id`.
     #[error("the data was encrypted with the key {other}, but the HSM's key is {id}")]
-    SealedByOther { id: Uuid, other: Uuid },
+    SealedWithOtherKey { id: Uuid, other: Uuid },
     /// The HSM's signature doesn't verify against the public key.
     #[error("the HSM returned an invalid signature for the key {id}")]
     WrongSignature { id: Uuid },

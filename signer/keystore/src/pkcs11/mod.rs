@@ -48,7 +48,7 @@ static IS_OPEN: AtomicBool = AtomicBool::new(false);
 /// The placeholder key ID for calls that don't look up a key by ID.
 const NO_ID: Uuid = Uuid::nil();
 /// The challenge for local self-tests. Only this process checks the proof, so it needn't be random.
-const OWN_CHALLENGE: [u8; 32] = [0; 32];
+const SELF_TEST_CHALLENGE: [u8; 32] = [0; 32];
 
 /// A PKCS#11 token that logs in on demand and reconnects automatically.
 ///
@@ -145,7 +145,7 @@ impl HsmToken {
         let key = self.create(id, &|connection, _session| {
             keys::generate(&self.module, connection.slot(), kind, id, label)
         })?;
-        self.prove(&key, &OWN_CHALLENGE)?;
+        self.prove(&key, &SELF_TEST_CHALLENGE)?;
         Ok(key)
     }
 
@@ -157,7 +157,7 @@ impl HsmToken {
     /// and matches the public key.
     pub fn public_key(&self, kind: KeyKind, id: Uuid) -> Result<HsmKey, HsmError> {
         let key = self.run(id, &|_, session| keys::public_key(session, id, kind))?;
-        self.prove(&key, &OWN_CHALLENGE)?;
+        self.prove(&key, &SELF_TEST_CHALLENGE)?;
         Ok(key)
     }
 
@@ -267,26 +267,26 @@ impl HsmToken {
     /// Runs an idempotent call, reconnecting or reinitializing the library and retrying if that may
     /// help. `id` is used only in errors.
     fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
-        let ran = match self.repeated(call) {
+        let ran = match self.with_retry(call) {
             // Unrecognized error codes may stem from the library's state, and some libraries find
             // new or repaired keys only after reinitialization.
             Err(
                 AttemptError::Absent
                 | AttemptError::Call { .. }
                 | AttemptError::Final(HsmError::KeyUnfit { .. }),
-            ) if self.disconnect_to_restart() => self.repeated(call),
+            ) if self.disconnect_to_restart() => self.with_retry(call),
             other => other,
         };
         ran.map_err(|error| error.into_error(id, &self.settings.label))
     }
 
     /// Runs a call, and retries it once if it failed because of the connection.
-    fn repeated<T>(&self, call: &Call<'_, T>) -> Result<T, AttemptError> {
+    fn with_retry<T>(&self, call: &Call<'_, T>) -> Result<T, AttemptError> {
         let (generation, error) = match self.attempt(call) {
             Ok(response) => return Ok(response),
             Err(failed) => failed,
         };
-        if !self.is_worth_repeating(generation, &error)? {
+        if !self.reconnect_if_lost(generation, &error)? {
             return Err(error);
         }
         self.attempt(call).map_err(|(_, error)| error)
@@ -294,7 +294,7 @@ impl HsmToken {
 
     /// Replaces the connection if it may have caused `error`, and returns whether a retry is
     /// worthwhile.
-    fn is_worth_repeating(&self, generation: u64, error: &AttemptError) -> Result<bool, HsmError> {
+    fn reconnect_if_lost(&self, generation: u64, error: &AttemptError) -> Result<bool, HsmError> {
         let is_lost = match error {
             AttemptError::Final(_) => return Ok(false),
             AttemptError::Absent => !self.is_alive(),

@@ -63,9 +63,9 @@ fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
         .env(HOME, home.path())
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&ran.stdout);
-    assert!(ran.status.success(), "{told}\n{}", String::from_utf8_lossy(&ran.stderr));
-    assert!(told.contains("1 passed"), "no test is called {name}");
+    let printed = String::from_utf8_lossy(&ran.stdout);
+    assert!(ran.status.success(), "{printed}\n{}", String::from_utf8_lossy(&ran.stderr));
+    assert!(printed.contains("1 passed"), "no test is called {name}");
 }
 
 fn settings(home: &Path) -> HsmConfig {

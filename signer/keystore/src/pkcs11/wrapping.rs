@@ -136,10 +136,10 @@ pub(super) fn open(
     aad: &[u8],
     sealed: &[u8],
 ) -> Result<Secret, AttemptError> {
-    let wrong = || AttemptError::Final(HsmError::Unopened { id });
+    let wrong = || AttemptError::Final(HsmError::DecryptionFailed { id });
     let (key_id, rest) = split_key_id(sealed).ok_or_else(wrong)?;
     if key_id != id {
-        return Err(HsmError::SealedByOther { id, other: key_id }.into());
+        return Err(HsmError::SealedWithOtherKey { id, other: key_id }.into());
     }
     let (nonce, ciphertext) = rest.split_first_chunk::<NONCE_BYTES>().ok_or_else(wrong)?;
     if ciphertext.len() < TAG_BYTES {

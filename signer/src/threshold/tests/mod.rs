@@ -34,7 +34,7 @@ fn payloads() -> Vec<SigningPayload> {
 
 /// Asserts that these signers produce valid signatures, in the expected number of rounds.
 #[track_caller]
-fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
+fn assert_signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &payloads());
     let broadcasts = sign(shares, &session, honest).unwrap();
     assert_eq!(signing_rounds(protocol.protocol()), u16::try_from(broadcasts.len()).ok());
@@ -43,7 +43,7 @@ fn signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
 
 /// Asserts that these signers fail, either during the session or when their results are combined.
 #[track_caller]
-fn never_signs(protocol: Protocol, shares: &Shares, signers: &[u16]) {
+fn assert_cannot_sign(protocol: Protocol, shares: &Shares, signers: &[u16]) {
     let session = session(signers, 1, &payloads());
     if let Ok(broadcasts) = sign(shares, &session, honest) {
         assert!(combined(protocol, shares, &session, &broadcasts).is_err());
@@ -60,23 +60,23 @@ fn a_key_signs_after_every_change_of_its_shares() {
         let package = first[&1].public_key_package();
         assert!(first.values().all(|share| share.public_key_package() == package));
         for signers in [[1, 2], [1, 3], [2, 3]] {
-            signs(protocol, &first, &signers);
+            assert_signs(protocol, &first, &signers);
         }
 
         let refresh = Change::refresh(1..=3);
         let second = successes(change(protocol, 2, &first, &refresh, honest));
         assert_ne!(second[&1].public_key_package(), package);
-        signs(protocol, &second, &[2, 3]);
+        assert_signs(protocol, &second, &[2, 3]);
 
         // Participant 2 is replaced: the other two compute a share for its successor.
         let replace = Change::refresh([1, 3]).joining(2, 2);
         let third = successes(change(protocol, 2, &second, &replace, honest));
-        signs(protocol, &third, &[1, 2]);
+        assert_signs(protocol, &third, &[1, 2]);
 
         // Participant 3 lost its disk, and its secret scalar was restored from the backup.
         let restore = Change { joining: Some(3), ..Change::refresh(1..=3) };
         let fourth = successes(change(protocol, 2, &third, &restore, honest));
-        signs(protocol, &fourth, &[2, 3]);
+        assert_signs(protocol, &fourth, &[2, 3]);
 
         let epochs = [first, second, third, fourth];
         for shares in &epochs {
@@ -85,7 +85,7 @@ fn a_key_signs_after_every_change_of_its_shares() {
         for (old, new) in epochs.iter().zip(&epochs[1..]) {
             let mixed: Shares =
                 [(1, Arc::clone(&old[&1])), (3, Arc::clone(&new[&3]))].into_iter().collect();
-            never_signs(protocol, &mixed, &[1, 3]);
+            assert_cannot_sign(protocol, &mixed, &[1, 3]);
         }
     }
 }
@@ -96,9 +96,9 @@ fn participants_can_be_added_and_removed() {
         let first = two_of_three(protocol);
         let more = Change::refresh(1..=3).joining(4, 2);
         let second = successes(change(protocol, 2, &first, &more, honest));
-        signs(protocol, &second, &[1, 4]);
+        assert_signs(protocol, &second, &[1, 4]);
         let third = successes(change(protocol, 2, &second, &Change::refresh(1..=3), honest));
-        signs(protocol, &third, &[2, 3]);
+        assert_signs(protocol, &third, &[2, 3]);
         assert_eq!(third[&1].public_key(), first[&1].public_key());
     }
 }
@@ -107,7 +107,7 @@ fn participants_can_be_added_and_removed() {
 fn a_3_of_4_key_signs() {
     for protocol in PROTOCOLS.iter().copied() {
         let shares = successes(generate(protocol, 3, 4, honest));
-        signs(protocol, &shares, &[1, 3, 4]);
+        assert_signs(protocol, &shares, &[1, 3, 4]);
     }
 }
 
@@ -128,7 +128,7 @@ fn a_stored_share_opens_under_its_own_name_only() {
             Err(ShareError::Seal(SealError::Write(DurableFileError::Exists { .. })))
         ));
         shares.insert(1, own.load(&sealer, path, kind).unwrap());
-        signs(protocol, &shares, &[1, 3]);
+        assert_signs(protocol, &shares, &[1, 3]);
         let others = [
             ShareName { key: uuid::Uuid::from_u128(2), ..own },
             ShareName { signer: uuid::Uuid::from_u128(9), ..own },
@@ -174,7 +174,7 @@ fn a_restored_scalar_is_stored_but_is_not_a_share() {
 }
 
 #[test]
-fn ceremonies_with_impossible_numbers_are_refused() {
+fn ceremonies_with_invalid_parameters_are_refused() {
     for protocol in PROTOCOLS {
         for (own_id, threshold, count) in
             [(1, 1, 3), (1, 0, 3), (1, 4, 3), (0, 2, 3), (4, 2, 3), (1, 2, 11), (1, 2, 1)]
@@ -247,7 +247,7 @@ fn a_taproot_transaction_with_500_inputs_is_signed() {
 /// Every protocol signs with child keys. All but Taproot also sign with the underived group key
 /// (`path: None`).
 #[test]
-fn only_a_taproot_key_cannot_sign_as_itself() {
+fn only_a_taproot_key_requires_a_derivation_path() {
     for protocol in PROTOCOLS.iter().copied() {
         let shares = two_of_three(protocol);
         let start = |path| {
@@ -294,7 +294,7 @@ fn a_round_needs_messages_from_exactly_its_participants() {
 /// Each participant receives its own broadcast back, so it detects when the relaying server has
 /// altered it.
 #[test]
-fn an_altered_broadcast_stops_its_sender() {
+fn a_sender_aborts_if_its_broadcast_was_altered() {
     for protocol in PROTOCOLS.iter().copied() {
         let ended = generate(protocol, 2, 3, |round, wire| {
             if round == 1 {

@@ -119,7 +119,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let right = browser.find(form).unwrap().attribute("data-sha256").unwrap();
     let shown = browser.look("return document.querySelector('form.vote pre').textContent");
     let shown = shown.as_str().unwrap().to_owned();
-    let attacker = strongroom_sandbox::journey::address_of_nobody(NETWORK);
+    let attacker = strongroom_sandbox::journey::unowned_address(NETWORK);
     let altered = shown.replace(&payment.destination, &attacker);
     assert_ne!(altered, shown);
     let other = strongroom_domain::Digest::sha256(altered.as_bytes()).to_string();

@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, text};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, unowned_address, text};
 use strongroom_sandbox::regtest::COIN;
 
 use super::NETWORK;
@@ -35,7 +35,7 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     browser.await_text("main table", MINT);
     browser.goto(&strongroom.server.page("/policy"));
     browser.await_text("main", MINT);
-    let edit = format!("name=other&network={NETWORK}&address={}", address_of_nobody(NETWORK));
+    let edit = format!("name=other&network={NETWORK}&address={}", unowned_address(NETWORK));
     browser.goto(&strongroom.server.page(&format!("/policy/change?{edit}")));
     let draft = browser.await_shown("#draft").attribute("data-question").unwrap();
     assert!(draft.contains(MINT), "another change keeps the functions: {draft}");

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
-use strongroom_sandbox::journey::{Custody, address_of_nobody, amounts, text};
+use strongroom_sandbox::journey::{Custody, unowned_address, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.
@@ -218,7 +218,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let networks = Networks { ethereum, ..Networks::without_bitcoin() };
     let second = Deployment::temporary_with_new_genesis(networks, None);
     let bobs_bank = Vasp::new(&second, "5493001KJTIIGC8Y1R12", "Jones, Bob");
-    let sanctioned = address_of_nobody(NETWORK);
+    let sanctioned = unowned_address(NETWORK);
     sanction(&first, &sanctioned);
     for (bank, peer) in [(&alices_bank, &bobs_bank), (&bobs_bank, &alices_bank)] {
         bank.require_screenings(&[&peer.custody.address, &sanctioned]);

@@ -78,8 +78,8 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     // Requests without the right role, for an unknown signer, and with a wrong state.
     let asks = ["key", "refresh", &key.id];
     console(&strongroom, &institution.auditor, &asks).complains(&["403"]);
-    let nobody = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
-    nobody.complains(&["http://127.0.0.1:9", "refused"]);
+    let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
+    unreachable.complains(&["http://127.0.0.1:9", "refused"]);
     refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", &ids[0]]);
     refused(&strongroom, &["key", "refresh", "not-a-key"], &["not-a-key"]);
     let stranger = uuid::Uuid::now_v7().to_string();

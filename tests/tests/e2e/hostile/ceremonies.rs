@@ -40,8 +40,8 @@ fn round(
 fn no_key_is_made_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let nobody = KeyId(Uuid::now_v7());
-    assert_response("key-that-log-does-not-know", &cluster.starts(0, nobody));
+    let unknown_key = KeyId(Uuid::now_v7());
+    assert_response("key-that-log-does-not-know", &cluster.starts(0, unknown_key));
     cluster.pays(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
     let response = cluster.reader(HSM).begin(token);

@@ -122,7 +122,7 @@ fn descriptors_are_read_by(first: usize) {
 }
 
 #[test]
-fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
+fn signers_stop_at_a_log_with_unapproved_cosigners() {
     let mut cluster = Cluster::start(clock());
     let mut shared = cluster.shared(Protocol::MultisigP2tr);
     let participants = cluster.cosigners.map(|signer| cluster.id(signer)).to_vec();

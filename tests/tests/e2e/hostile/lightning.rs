@@ -115,9 +115,9 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
 
 /// Any payee can be paid by an invoice, and the node has a max balance and one peer.
 fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
-    let anybody = Address::ANY.parse().unwrap();
+    let any_address = Address::ANY.parse().unwrap();
     for (network, address, name) in
-        [(NETWORK, anybody, "anybody"), (vault.network, funding.clone(), "own-node")]
+        [(NETWORK, any_address, "anybody"), (vault.network, funding.clone(), "own-node")]
     {
         policy.destinations.push(Destination {
             network,

@@ -202,7 +202,7 @@ fn signers_refuse_altered_utxo_replacements() {
 }
 
 #[test]
-fn signers_refuse_children_that_pay_somebody() {
+fn signers_refuse_children_that_pay_a_third_party() {
     let mut cluster = Cluster::start(clock());
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let returns = ReturnPurpose::Cpfp { parent: 1 };
@@ -249,7 +249,7 @@ fn signers_refuse_altered_account_replacements() {
 }
 
 #[test]
-fn signers_refuse_cancellations_that_pay_anybody() {
+fn signers_refuse_cancellations_that_pay_a_third_party() {
     cancellations_are_read_by(HSM);
 }
 

@@ -120,7 +120,7 @@ fn with_two_cosigners() -> (Deployment, Custody, Cosigner) {
 
 /// One signer and two offline cosigners: without one of them no payment is signed.
 #[test]
-fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
+fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let (mut strongroom, custody, zurich) = with_two_cosigners();
     let (_, amount, _) = amounts(NETWORK);
     let (transfer, proposal) = strongroom.desk.ask(&payment(&strongroom, &custody, amount));

@@ -293,7 +293,7 @@ async fn a_search_without_an_index_reads_100_blocks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_nobody_sent_is_unknown() {
+async fn a_transaction_that_was_never_broadcast_is_unknown() {
     for node in nodes() {
         node.mine(3);
         let client = node.client();

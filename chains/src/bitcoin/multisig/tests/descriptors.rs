@@ -13,7 +13,7 @@ use std::str::FromStr;
 use strongroom_domain::{AddressPath, Branch, Network};
 
 /// A descriptor as the reference implementation represents it.
-type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
+type ReferenceDescriptor = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
 fn miniscript_derives_the_same_scripts_from_the_text() {
@@ -21,11 +21,11 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
         for (threshold, cosigners) in [(2, 3), (4, 6), (7, 10)] {
             let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let text = wallet.descriptor.export(NetworkKind::Test);
-            let both = Theirs::from_str(&text).unwrap().into_single_descriptors().unwrap();
+            let both = ReferenceDescriptor::from_str(&text).unwrap().into_single_descriptors().unwrap();
             let branches = wallet.descriptor.export_branches(NetworkKind::Test);
             for (theirs, branch) in both.iter().zip([Branch::Deposit, Branch::Change]) {
                 let single = &branches[usize::from(branch == Branch::Change)];
-                assert_eq!(Theirs::from_str(single).unwrap(), *theirs);
+                assert_eq!(ReferenceDescriptor::from_str(single).unwrap(), *theirs);
                 for index in [0, 1, 2, 19, 77_777] {
                     let ours = wallet.descriptor.scripts(AddressPath { branch, index }).unwrap();
                     let definite = theirs.at_derivation_index(index).unwrap();
@@ -33,15 +33,15 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
                     assert_eq!(leaf(&definite), ours.script);
                 }
             }
-            let reckoned = wallet.descriptor.input_weight().0;
+            let estimated = wallet.descriptor.input_weight().0;
             let definite = both[0].at_derivation_index(0).unwrap();
             let theirs = definite.max_weight_to_satisfy().unwrap().to_wu();
             // miniscript excludes the input's 41 non-witness bytes and the witness item count. It
             // also reserves a sighash byte for each BIP 340 signature, which the default sighash
             // omits.
-            let room =
+            let sighash_bytes =
                 if script_type == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
-            assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{script_type:?}");
+            assert_eq!(estimated + sighash_bytes, 4 * 41 + theirs + 1, "{script_type:?}");
         }
     }
 }
@@ -55,7 +55,7 @@ fn leaf(descriptor: &miniscript::Descriptor<DefiniteDescriptorKey>) -> bitcoin::
 }
 
 #[test]
-fn a_descriptor_parses_from_its_own_text() {
+fn a_descriptor_round_trips_through_its_string() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::LITECOIN, script_type, 2, 3);
         let descriptor = &wallet.descriptor;
@@ -64,14 +64,14 @@ fn a_descriptor_parses_from_its_own_text() {
             let text = descriptor.export(kind);
             assert_eq!(Descriptor::import(&text).unwrap(), *descriptor);
             // miniscript writes hardened steps as `'` instead of `h`, so the checksum differs too.
-            let other = Theirs::from_str(&text).unwrap().to_string();
+            let other = ReferenceDescriptor::from_str(&text).unwrap().to_string();
             assert!(other.contains('\''));
             assert_eq!(Descriptor::import(&other).unwrap(), *descriptor);
             let (body, sum) = text.split_once('#').unwrap();
             assert_eq!(Descriptor::import(body), Err(DescriptorError::Checksum));
             let flipped = text.replacen("48h", "49h", 1);
             assert_eq!(Descriptor::import(&flipped), Err(DescriptorError::Checksum));
-            assert!(sum.len() == 8 && Theirs::from_str(body).unwrap().for_any_key(|_| true));
+            assert!(sum.len() == 8 && ReferenceDescriptor::from_str(body).unwrap().for_any_key(|_| true));
         }
     }
 }
@@ -99,12 +99,12 @@ fn descriptors_for_receiving_and_change_make_one_wallet() {
 }
 
 #[test]
-fn each_network_has_its_own_spelling_of_the_same_output() {
-    for (script_type, begins) in [(ScriptType::P2wsh, "1q"), (ScriptType::P2tr, "1p")] {
+fn each_network_encodes_the_address_with_its_own_prefix() {
+    for (script_type, prefix) in [(ScriptType::P2wsh, "1q"), (ScriptType::P2tr, "1p")] {
         let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         for chain in Chain::ALL.into_iter().filter(|chain| !chain.cash) {
             let address = wallet.descriptor.address(chain, deposit(0)).unwrap();
-            assert!(address.as_str().starts_with(&format!("{}{begins}", chain.hrp)));
+            assert!(address.as_str().starts_with(&format!("{}{prefix}", chain.hrp)));
         }
         assert_eq!(wallet.descriptor.address(Chain::ALL[0], deposit(u32::MAX)), None);
     }
@@ -155,7 +155,7 @@ fn other_kinds_of_descriptors_are_refused() {
     let [first, second, third] = sorted;
     let right = format!("tr({nums},multi_a(2,{first},{second},{third}))");
     assert!(right.parse::<Descriptor>().is_ok());
-    for (text, says) in [
+    for (text, expected_text) in [
         (format!("wsh(multi(2,{a},{b},{c}))"), "another kind"),
         (format!("sh(wsh(sortedmulti(2,{a},{b},{c})))"), "another kind"),
         (format!("tr({raw},multi_a(2,{a},{b},{c}))"), "by key"),
@@ -176,7 +176,7 @@ fn other_kinds_of_descriptors_are_refused() {
         (String::new(), "another kind"),
     ] {
         let error = text.parse::<Descriptor>().unwrap_err().to_string();
-        assert!(error.contains(says), "{text}: {error}");
+        assert!(error.contains(expected_text), "{text}: {error}");
     }
 }
 
@@ -185,7 +185,7 @@ fn a_key_must_have_its_origin_and_be_public() {
     let good = extended(1).to_string();
     let (_, xpub) = good.split_once(']').unwrap();
     let private = super::master(1).to_string();
-    for (text, says) in [
+    for (text, expected_text) in [
         (private.as_str(), "private key"),
         (&format!("[01234567]{private}"), "private key"),
         (xpub, "needs its origin"),
@@ -200,7 +200,7 @@ fn a_key_must_have_its_origin_and_be_public() {
         ("", "66 lower-case"),
     ] {
         let error = text.parse::<KeyExpression>().unwrap_err().to_string();
-        assert!(error.contains(says), "{text}: {error}");
+        assert!(error.contains(expected_text), "{text}: {error}");
         assert!(!error.contains("xprv"), "errors must not echo a private key");
     }
     // About one in 2,000 xpubs contains "prv" by chance, and must not be mistaken for a private
@@ -212,15 +212,15 @@ fn a_key_must_have_its_origin_and_be_public() {
     assert!(upper.parse::<KeyExpression>().is_err());
     let (source, key) = good.split_once(']').unwrap();
     for other in ['H', '\''] {
-        let spelt = format!("{}]{key}", source.replace('h', &other.to_string()));
-        assert_eq!(spelt.parse::<KeyExpression>().unwrap(), extended(1));
+        let respelled = format!("{}]{key}", source.replace('h', &other.to_string()));
+        assert_eq!(respelled.parse::<KeyExpression>().unwrap(), extended(1));
     }
 }
 
 /// Hardware wallets export extended keys with SLIP-132 version bytes, which determine the prefix.
 /// Import accepts a key only if its version suits the wallet's network and script type.
 #[test]
-fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
+fn slip_132_keys_must_match_the_network_and_script_type() {
     let right = extended(1).to_string();
     let (origin, xpub) = right.split_once(']').unwrap();
     let bytes = base58::decode_check(xpub).unwrap();
@@ -255,10 +255,10 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
         let imported = KeyExpression::import(&written, script_type, &[chain]);
         match refusal {
             None => assert_eq!(imported, Ok(extended(1)), "{prefix}"),
-            Some(says) => {
+            Some(expected_text) => {
                 let error = imported.unwrap_err().to_string();
                 assert!(
-                    error.starts_with(&format!("`{prefix}`")) && error.contains(says),
+                    error.starts_with(&format!("`{prefix}`")) && error.contains(expected_text),
                     "{error}"
                 );
             }

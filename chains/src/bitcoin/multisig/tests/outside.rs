@@ -16,16 +16,16 @@ use miniscript::{DescriptorPublicKey, psbt::PsbtExt as _, psbt::PsbtInputExt as 
 use std::str::FromStr as _;
 use strongroom_domain::{Branch, Network};
 
-type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
+type ReferenceDescriptor = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
-fn other_software_can_make_and_finalize_the_psbts_that_we_sign() {
+fn external_software_can_create_and_finalize_the_psbts_that_we_sign() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
-        let psbt = theirs(&wallet);
-        let offered =
+        let psbt = external_psbt(&wallet);
+        let imported =
             PartlySigned::read(wallet.chain, &wallet.descriptor, &psbt.serialize()).unwrap();
-        let unsigned = offered.unsigned;
+        let unsigned = imported.unsigned;
         let outputs = unsigned.outputs().unwrap();
         assert_eq!(outputs[1].kind, OutputKind::Own(CHANGE), "{script_type:?}");
         assert_eq!(outputs[0].kind, OutputKind::Payment);
@@ -71,8 +71,8 @@ fn signatures_may_be_in_any_order() {
     }
     assert_ne!(other_psbt, own_psbt.as_slice());
     assert_eq!(unsigned.partials(&other_psbt).unwrap(), parts);
-    let offered = PartlySigned::read(wallet.chain, &wallet.descriptor, &other_psbt).unwrap();
-    assert_eq!((offered.unsigned, offered.signatures.len()), (unsigned, 2));
+    let imported = PartlySigned::read(wallet.chain, &wallet.descriptor, &other_psbt).unwrap();
+    assert_eq!((imported.unsigned, imported.signatures.len()), (unsigned, 2));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_psbt_may_contain_only_signatures() {
 
 /// The PSBT is the first test vector of BIP 370.
 #[test]
-fn the_error_for_a_psbt_of_version_2_says_what_to_do() {
+fn a_version_2_psbt_is_refused_with_an_actionable_error() {
     let psbt = "cHNidP8BAgQCAAAAAQQBAQEFAQIB+wQCAAAAAAEOIAsK2SFBnByHGXNdctxzn56p4GONH+TB7vD5lECEgV/IAQ8EAAAAAAABAwgACK8vAAAAAAEEFgAUxDD2TEdW2jENvRoIVXLvKZkmJywAAQMIi73rCwAAAAABBBYAFE3Rk6yWSlasG54cyoRU/i9HT4UTAA==";
     let psbt = BASE64_STANDARD.decode(psbt).unwrap();
     let wallet = TestWallet::new(Network::BITCOIN, ScriptType::P2wsh, 2, 3);
@@ -103,9 +103,9 @@ fn the_error_for_a_psbt_of_version_2_says_what_to_do() {
 }
 
 /// Builds a PSBT from the exported descriptor with miniscript, as BDK does.
-fn theirs(wallet: &TestWallet) -> Psbt {
+fn external_psbt(wallet: &TestWallet) -> Psbt {
     let text = wallet.descriptor.export(bitcoin::NetworkKind::Main);
-    let branches = Theirs::from_str(&text).unwrap().into_single_descriptors().unwrap();
+    let branches = ReferenceDescriptor::from_str(&text).unwrap().into_single_descriptors().unwrap();
     let definite = |path: strongroom_domain::AddressPath| {
         let branch = usize::from(path.branch == Branch::Change);
         branches[branch].at_derivation_index(path.index).unwrap()
@@ -120,14 +120,14 @@ fn theirs(wallet: &TestWallet) -> Psbt {
         witness: Witness::new(),
     };
     let to = Destination::P2wpkh([9; 20]).script();
-    let back = definite(CHANGE).script_pubkey();
+    let change_script = definite(CHANGE).script_pubkey();
     let output =
         |value, script_pubkey| TxOut { value: bitcoin::Amount::from_sat(value), script_pubkey };
     let mut psbt = Psbt::from_unsigned_tx(bitcoin::Transaction {
         version: bitcoin::transaction::Version::TWO,
         lock_time: bitcoin::absolute::LockTime::from_height(800_000).unwrap(),
         input: wallet.utxos.iter().map(input).collect(),
-        output: vec![output(200_000, to), output(99_000, back)],
+        output: vec![output(200_000, to), output(99_000, change_script)],
     })
     .unwrap();
     for (fields, utxo) in psbt.inputs.iter_mut().zip(&wallet.utxos) {

@@ -34,21 +34,21 @@ fn case(script_type: ScriptType) -> Case {
 
 impl Case {
     /// Imports the PSBT given only the wallet's descriptor.
-    fn offered(&self) -> Result<PartlySigned, ReadError> {
+    fn import(&self) -> Result<PartlySigned, ReadError> {
         PartlySigned::read(self.wallet.chain, &self.wallet.descriptor, &self.psbt.serialize())
     }
 
     /// Asserts that importing the PSBT fails with an error that contains `expected_text`.
-    fn refused(&self, says: &str) {
-        let error = self.offered().unwrap_err().to_string();
-        assert!(error.contains(says), "{error}");
+    fn assert_refused(&self, expected_text: &str) {
+        let error = self.import().unwrap_err().to_string();
+        assert!(error.contains(expected_text), "{error}");
     }
 
     /// Asserts that both importing the PSBT and extracting its signatures fail.
-    fn refused_always(&self, says: &str) {
-        self.refused(says);
+    fn assert_refused_by_both(&self, expected_text: &str) {
+        self.assert_refused(expected_text);
         let error = self.unsigned.partials(&self.psbt.serialize()).unwrap_err().to_string();
-        assert!(error.contains(says), "{error}");
+        assert!(error.contains(expected_text), "{error}");
     }
 }
 
@@ -69,7 +69,7 @@ fn the_signatures_of_an_unchanged_psbt_are_accepted() {
 }
 
 #[test]
-fn fields_that_a_device_leaves_out_are_not_needed() {
+fn fields_that_signing_devices_omit_are_optional() {
     for script_type in SCRIPT_TYPES {
         let mut case = case(script_type);
         case.psbt.proprietary.clear();
@@ -97,7 +97,7 @@ fn another_transaction_is_refused_despite_valid_signatures() {
             input.tap_script_sigs.clear();
         }
         case.psbt.unsigned_tx.output[0].value = Sats::from_sat(1);
-        let other = case.offered().unwrap().unsigned;
+        let other = case.import().unwrap().unsigned;
         let signed = other.psbt_with(&[case.wallet.sign(&other, 1)]).unwrap();
         assert_eq!(
             case.unsigned.partials(signed.as_slice()),
@@ -112,35 +112,35 @@ fn another_transaction_is_refused_despite_valid_signatures() {
 fn an_unproven_amount_is_refused() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo = None;
-    case.refused("lacks the whole transaction");
+    case.assert_refused("lacks the whole transaction");
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo.as_mut().unwrap().output[1].value = Sats::from_sat(7);
-    case.refused("another transaction or output");
+    case.assert_refused("another transaction or output");
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(7);
-    case.refused("another transaction or output");
+    case.assert_refused("another transaction or output");
     // Taproot signatures commit to the amount, so a wrong amount makes them invalid.
     let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(99_999);
-    case.refused("no cosigner made");
+    case.assert_refused("no cosigner made");
 }
 
 #[test]
 fn signatures_must_cover_the_whole_transaction() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].sighash_type = Some(EcdsaSighashType::None.into());
-    case.refused("sighash");
+    case.assert_refused("sighash");
     let mut case = self::case(ScriptType::P2wsh);
     let signature = case.psbt.inputs[0].partial_sigs.values_mut().next().unwrap();
     signature.sighash_type = EcdsaSighashType::AllPlusAnyoneCanPay;
-    case.refused_always("sighash");
+    case.assert_refused_by_both("sighash");
     let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::Single));
-    case.refused("sighash");
+    case.assert_refused("sighash");
     let mut case = self::case(ScriptType::P2tr);
     let signature = case.psbt.inputs[0].tap_script_sigs.values_mut().next().unwrap();
     signature.sighash_type = TapSighashType::All;
-    case.refused_always("sighash");
+    case.assert_refused_by_both("sighash");
 }
 
 #[test]
@@ -152,22 +152,22 @@ fn an_invalid_signature_is_refused_in_every_field() {
         let second = &mut case.psbt.inputs[1];
         second.partial_sigs = first.partial_sigs;
         second.tap_script_sigs = first.tap_script_sigs;
-        case.refused_always("no cosigner made");
+        case.assert_refused_by_both("no cosigner made");
         // A signature attributed to a key that is not a cosigner's.
         let mut case = self::case(script_type);
         let input = &mut case.psbt.inputs[0];
-        let stranger = super::fixed_secret(99).public_key(&super::SIGNING);
+        let foreign_key = super::fixed_secret(99).public_key(&super::SIGNING);
         if let Some((_, signature)) = input.partial_sigs.pop_first() {
-            input.partial_sigs.insert(bitcoin::PublicKey::new(stranger), signature);
+            input.partial_sigs.insert(bitcoin::PublicKey::new(foreign_key), signature);
         }
         if let Some(((_, leaf), signature)) = input.tap_script_sigs.pop_first() {
-            input.tap_script_sigs.insert((stranger.x_only_public_key().0, leaf), signature);
+            input.tap_script_sigs.insert((foreign_key.x_only_public_key().0, leaf), signature);
         }
-        case.refused_always("no cosigner made");
+        case.assert_refused_by_both("no cosigner made");
         // An invalid signature in a finalized witness.
         let mut case = self::case(script_type);
         case.psbt.inputs[0].final_script_witness = Some(Witness::from_slice(&[[1]; 3]));
-        case.refused_always("no cosigner made");
+        case.assert_refused_by_both("no cosigner made");
     }
 }
 
@@ -175,12 +175,12 @@ fn an_invalid_signature_is_refused_in_every_field() {
 fn fields_of_other_software_are_ignored() {
     for script_type in SCRIPT_TYPES {
         let mut case = case(script_type);
-        let before = case.offered().unwrap();
+        let before = case.import().unwrap();
         let key = raw::Key { type_value: 0x77, key: vec![1] };
         case.psbt.unknown.insert(key.clone(), vec![1]);
         case.psbt.inputs[2].unknown.insert(key.clone(), vec![1]);
         case.psbt.outputs[0].unknown.insert(key, vec![1]);
-        assert_eq!(case.offered().unwrap(), before);
+        assert_eq!(case.import().unwrap(), before);
     }
 }
 
@@ -188,31 +188,31 @@ fn fields_of_other_software_are_ignored() {
 fn a_script_that_differs_from_the_descriptor_is_refused() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].redeem_script = Some(ScriptBuf::new());
-    case.refused("another script");
+    case.assert_refused("another script");
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[0].witness_script = Some(ScriptBuf::from_bytes(vec![0x51]));
-    case.refused("another script");
+    case.assert_refused("another script");
 }
 
 #[test]
 fn only_outputs_that_derive_from_the_descriptor_are_change() {
     // The first forgery marks the payment as change. The second removes the key paths from the real
     // change.
-    let lies: [fn(&mut [psbt::Output]); 2] =
+    let forgeries: [fn(&mut [psbt::Output]); 2] =
         [|outputs| outputs.swap(0, 1), |outputs| outputs.fill(psbt::Output::default())];
-    for (script_type, lie) in
-        SCRIPT_TYPES.into_iter().flat_map(|script_type| lies.map(|lie| (script_type, lie)))
+    for (script_type, forge) in
+        SCRIPT_TYPES.into_iter().flat_map(|script_type| forgeries.map(|forge| (script_type, forge)))
     {
         let mut case = case(script_type);
-        lie(&mut case.psbt.outputs);
+        forge(&mut case.psbt.outputs);
         // Unverified change counts as a payment, so users see it.
-        let outputs = case.offered().unwrap().unsigned.outputs().unwrap();
+        let outputs = case.import().unwrap().unsigned.outputs().unwrap();
         assert!(outputs.iter().all(|output| output.kind == OutputKind::Payment));
     }
 }
 
 #[test]
-fn utxos_of_others_are_refused_even_with_our_key_paths() {
+fn foreign_utxos_are_refused_even_with_our_key_paths() {
     for script_type in SCRIPT_TYPES {
         let case = case(script_type);
         let other = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 4);
@@ -221,7 +221,7 @@ fn utxos_of_others_are_refused_even_with_our_key_paths() {
         let mut case = self::case(script_type);
         case.psbt.inputs[0].bip32_derivation.clear();
         case.psbt.inputs[0].tap_key_origins.clear();
-        case.refused("not shown to be on an address");
+        case.assert_refused("not shown to be on an address");
         let mut case = self::case(script_type);
         let (derivation, origins) = {
             let second = &case.psbt.inputs[1];
@@ -229,7 +229,7 @@ fn utxos_of_others_are_refused_even_with_our_key_paths() {
         };
         case.psbt.inputs[0].bip32_derivation = derivation;
         case.psbt.inputs[0].tap_key_origins = origins;
-        case.refused("not shown to be on an address");
+        case.assert_refused("not shown to be on an address");
     }
 }
 
@@ -238,13 +238,13 @@ fn time_locks_and_malformed_transactions_are_refused() {
     for script_type in SCRIPT_TYPES {
         let mut case = case(script_type);
         case.psbt.unsigned_tx.input[0].sequence = Sequence::from_height(9);
-        case.refused("no time locks");
+        case.assert_refused("no time locks");
         let mut case = self::case(script_type);
         case.psbt.unsigned_tx.lock_time = LockTime::from_time(1_700_000_000).unwrap();
-        case.refused("no time locks");
+        case.assert_refused("no time locks");
         let mut case = self::case(script_type);
         case.psbt.unsigned_tx.output[0].value = Sats::from_sat(900_000);
-        case.refused("worth more");
+        case.assert_refused("worth more");
         let mut long = case.psbt.serialize();
         long.push(0);
         assert!(PartlySigned::read(case.wallet.chain, &case.wallet.descriptor, &long).is_err());
@@ -255,7 +255,7 @@ fn time_locks_and_malformed_transactions_are_refused() {
 }
 
 #[test]
-fn transactions_in_the_log_must_have_the_form_that_we_write() {
+fn logged_transactions_must_be_canonical() {
     for script_type in SCRIPT_TYPES {
         let case = case(script_type);
         let chain = case.wallet.chain;

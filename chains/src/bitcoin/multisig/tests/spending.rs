@@ -69,7 +69,7 @@ fn any_m_cosigners_can_spend() {
 /// A threshold of cosigners can sign a BIP 322 message, whose virtual transaction never passes as a
 /// payment.
 #[test]
-fn enough_cosigners_sign_a_text_without_making_a_payment() {
+fn a_threshold_of_cosigners_can_sign_a_bip_322_message() {
     for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in SIZES {
             let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
@@ -97,27 +97,27 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
 }
 
 #[test]
-fn the_chain_refuses_a_missing_signature_and_every_change() {
+fn consensus_rejects_a_missing_signature_or_an_altered_output() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let unsigned = wallet.example();
         let parts = wallet.sign_all(&unsigned);
         let signed = unsigned.combine(&parts).unwrap();
         let spends: Transaction = encode::deserialize(signed.raw.as_slice()).unwrap();
-        let judged = |transaction: &Transaction| {
+        let is_valid_spend = |transaction: &Transaction| {
             consensus(&unsigned, &encode::serialize(transaction).into())
         };
-        assert!(judged(&spends));
+        assert!(is_valid_spend(&spends));
         let mut short = spends.clone();
         let mut items = short.input[0].witness.to_vec();
         let filled = items.iter().position(|item| item.len() >= 64).unwrap();
         items[filled].clear();
         short.input[0].witness = bitcoin::Witness::from_slice(&items);
-        assert!(!judged(&short), "{script_type:?}: one signature is missing");
-        let mut greedy = spends.clone();
-        greedy.output[0].value = bitcoin::Amount::from_sat(1);
-        assert!(!judged(&greedy), "{script_type:?}: another amount");
-        for changed in [short, greedy] {
+        assert!(!is_valid_spend(&short), "{script_type:?}: one signature is missing");
+        let mut altered_amount = spends.clone();
+        altered_amount.output[0].value = bitcoin::Amount::from_sat(1);
+        assert!(!is_valid_spend(&altered_amount), "{script_type:?}: another amount");
+        for changed in [short, altered_amount] {
             assert!(unsigned.check_signed(&encode::serialize(&changed).into()).is_err());
         }
     }
@@ -146,7 +146,7 @@ fn each_input_may_have_signatures_of_different_cosigners() {
 }
 
 #[test]
-fn a_signed_transaction_reads_back_unchanged() {
+fn a_built_transaction_decodes_to_its_payment_and_change() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 3);
         let unsigned = wallet.example();
@@ -176,21 +176,21 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
             // Isolate the inputs' weight: each has 41 non-witness bytes, and the segwit marker and
             // flag add 2 weight units to the signed transaction only.
             let real = signed.weight().to_wu() - (bare - inputs * 4 * 41) - 2;
-            let reckoned = wallet.descriptor.input_weight().0 * inputs;
-            let spare = match script_type {
+            let estimated = wallet.descriptor.input_weight().0 * inputs;
+            let tolerance = match script_type {
                 ScriptType::P2wsh => inputs * u64::try_from(threshold).unwrap() * 2,
                 ScriptType::P2tr => 0,
             };
             assert!(
-                real <= reckoned && reckoned - real <= spare,
-                "{real} {reckoned} {script_type:?}"
+                real <= estimated && estimated - real <= tolerance,
+                "{real} {estimated} {script_type:?}"
             );
         }
     }
 }
 
 /// Builds a payment of the wallet's whole balance, minus the fee, to one destination.
-fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
+fn spend_all(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
     let paid = wallet.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>() - 1_000;
     let plan = CoinSelection { inputs: wallet.utxos.clone(), change: None, fee: sats(1_000) };
     let to = Destination::P2wpkh([9; 20]).address(wallet.chain).unwrap();
@@ -209,10 +209,10 @@ fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     for index in 0..5 {
         wallet.fund_from(AddressPath { branch: Branch::Deposit, index }, 100_000, 99_000);
     }
-    let five = everything(&wallet).unwrap();
+    let five = spend_all(&wallet).unwrap();
     assert!(UnsignedTx::parse(wallet.chain, five.to_bytes().as_slice()).is_ok());
     wallet.fund_from(AddressPath { branch: Branch::Deposit, index: 5 }, 100_000, 99_000);
-    let error = everything(&wallet).unwrap_err();
+    let error = spend_all(&wallet).unwrap_err();
     assert!(matches!(error, crate::bitcoin::BuildError::TooLarge { utxos: 6, .. }), "{error}");
 }
 
@@ -223,5 +223,5 @@ fn the_largest_taproot_sweep_fits_into_the_log() {
     for index in 0..250 {
         wallet.fund(AddressPath { branch: Branch::Deposit, index }, 100_000);
     }
-    assert!(everything(&wallet).is_ok());
+    assert!(spend_all(&wallet).is_ok());
 }

@@ -45,7 +45,7 @@ const FIRST: &str = "xpub6ERApfZwUNrhLCkDtcHTcxd75RbzS1ed54G1LkBUHQVHQKqhMkhgbmJ
 const SECOND: &str = "xpub68NZiKmJWnxxS6aaHmn81bvJeTESw724CRDs6HbuccFQN9Ku14VQrADWgqbhhTHBaohPX4CjNLf9fq9MYo6oDaPPLPxSb7gwQN3ih19Zm4Y";
 
 /// Derives the public key at `path` from `xpub`.
-fn below(xpub: &str, path: &str) -> PublicKey {
+fn derive_key(xpub: &str, path: &str) -> PublicKey {
     let path: DerivationPath = path.parse().unwrap();
     let xpub: Xpub = xpub.parse().unwrap();
     xpub.derive_pub(&*super::SIGNING, &path).unwrap().public_key
@@ -61,14 +61,14 @@ fn bip_383_sorts_derived_keys() {
     .iter()
     .enumerate()
     {
-        let keys = vec![below(FIRST, &index.to_string()), below(SECOND, &format!("0/0/{index}"))];
+        let keys = vec![derive_key(FIRST, &index.to_string()), derive_key(SECOND, &format!("0/0/{index}"))];
         assert_eq!(scripts(ScriptType::P2wsh, 2, keys).unwrap().script.to_hex_string(), *script);
     }
 }
 
 /// Derives the public keys at `index` from the three xprvs of the `multi` and `multi_a` vectors,
 /// whose paths have hardened steps.
-fn three(index: u32) -> Vec<PublicKey> {
+fn multi_a_keys(index: u32) -> Vec<PublicKey> {
     let parts = [
         (
             "xprv9s21ZrQH143K31xYSDQpPDxsXRTUcvj2iNHm5NUtrGiGG5e2DtALGdso3pGz6ssrdK4PFmM8NSpSBHNqPqm55Qn3LqFtT2emdEXVYsCzC2U",
@@ -101,11 +101,11 @@ fn bip_387_makes_tapscripts_without_a_key_path() {
     .iter()
     .enumerate()
     {
-        let keys = three(index.try_into().unwrap());
+        let keys = multi_a_keys(index.try_into().unwrap());
         assert_eq!(scripts(ScriptType::P2tr, 2, keys).unwrap().output.to_hex_string(), *script);
     }
     // The vector with two keys, one of them fixed. `FIRST` and `SECOND` are the xpubs of its xprvs.
-    let keys = vec![FIRST.parse::<Xpub>().unwrap().public_key, below(SECOND, "0")];
+    let keys = vec![FIRST.parse::<Xpub>().unwrap().public_key, derive_key(SECOND, "0")];
     let script = "51202eea93581594a43c0c8423b70dc112e5651df63984d108d4fc8ccd3b63b4eafa";
     assert_eq!(
         scripts(ScriptType::P2tr, 2, keys).unwrap().output,

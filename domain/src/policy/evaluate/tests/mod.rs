@@ -66,7 +66,7 @@ fn an_amount_has_no_value_without_a_current_price() {
 fn a_scope_applies_only_if_all_its_sets_match() {
     let input = TestTransfer::new();
     let forbid = |scope| policy([scoped("x-forbid", scope, RuleEffect::Forbid)]);
-    let fits: [Scope; 7] = [
+    let matching: [Scope; 7] = [
         Scope { assets: BTreeSet::from([LTC, ETH]), ..Scope::default() },
         Scope { wallets: BTreeSet::from([WalletId(id(3))]), ..Scope::default() },
         Scope { wallet_tiers: BTreeSet::from([Tier::Hot]), ..Scope::default() },
@@ -78,7 +78,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
             ..Scope::default()
         },
     ];
-    for scope in fits {
+    for scope in matching {
         input.is_refused(&forbid(scope.clone()), "x-forbid");
         input.passes(&forbid(Scope { assets: BTreeSet::from([ETH]), ..scope }));
     }
@@ -115,7 +115,7 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
 }
 
 #[test]
-fn every_verdict_says_what_the_rule_looked_at() {
+fn every_verdict_records_its_reason_and_inputs() {
     let decision = TestTransfer::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();

@@ -16,12 +16,12 @@ fn by_rule(decision: &PolicyDecision) -> BTreeMap<Label, RuleVerdict> {
 }
 
 /// Whether `more` requires at least the delay and the approvals that `less` does.
-fn asks_no_less(more: &PolicyDecision, less: &PolicyDecision) -> bool {
-    let asks = |group: &std::collections::BTreeSet<_>, approvals: u8| {
+fn requires_no_less(more: &PolicyDecision, less: &PolicyDecision) -> bool {
+    let requires = |group: &std::collections::BTreeSet<_>, approvals: u8| {
         more.quorums.0.iter().any(|part| part.group == *group && part.approvals >= approvals)
     };
     more.delay_s >= less.delay_s
-        && less.quorums.0.iter().all(|part| asks(&part.group, part.approvals))
+        && less.quorums.0.iter().all(|part| requires(&part.group, part.approvals))
 }
 
 proptest! {
@@ -41,7 +41,7 @@ proptest! {
     }
 
     #[test]
-    fn a_new_rule_takes_no_refusal_back(
+    fn a_new_restrictive_rule_never_overturns_a_refusal(
         policy in any_policy(),
         (scope, effect) in body(),
         input in any_input(),
@@ -59,12 +59,12 @@ proptest! {
             prop_assert!(after.allowed().is_err(), "{} made it pass", kind);
         }
         if before.allowed().is_ok() && after.allowed().is_ok() {
-            prop_assert!(asks_no_less(&after, &before));
+            prop_assert!(requires_no_less(&after, &before));
         }
     }
 
     #[test]
-    fn whatever_passes_is_permitted_allowlisted_capped_and_approved(
+    fn an_allowed_transfer_is_permitted_allowlisted_capped_and_approved(
         policy in any_policy(),
         input in any_input(),
     ) {

@@ -280,14 +280,14 @@ mod tests {
     fn nothing_is_written_that_breaks_the_standard() {
         let right = party(&["Smith, Alice"], false);
         let form = Ivms101Version::Of2023;
-        let nobody = party(&[], false);
+        let nameless = party(&[], false);
         let unreachable = PaymentParty {
             client: None,
             person: Person { lives_at: Vec::new(), ..right.person.clone() },
             ..right.clone()
         };
         let long = party(&["x".repeat(101).as_str()], false);
-        for wrong in [&nobody, &unreachable, &long] {
+        for wrong in [&nameless, &unreachable, &long] {
             let refused = write(wrong, &right, &us(), form).unwrap_err().to_string();
             assert!(!refused.contains("xx"), "errors are logged: {refused}");
         }

@@ -41,7 +41,7 @@ async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
 }
 
 #[tokio::test]
-async fn strangers_who_guess_keep_nobody_from_signing_in() {
+async fn guessing_attackers_cannot_lock_users_out() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let server = home.serve_at(&TestClock::default()).await;

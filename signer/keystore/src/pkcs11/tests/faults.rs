@@ -163,8 +163,8 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
                 .env("STRONGROOM_TEST_TOKEN_INSIDE", "1")
                 .output()
                 .expect("setpriv must be installed (Debian: util-linux)");
-            let told = String::from_utf8_lossy(&ran.stdout);
-            assert!(ran.status.success(), "{told}\n{}", String::from_utf8_lossy(&ran.stderr));
+            let printed = String::from_utf8_lossy(&ran.stdout);
+            assert!(ran.status.success(), "{printed}\n{}", String::from_utf8_lossy(&ran.stderr));
             fs::set_permissions(&there, fs::Permissions::from_mode(0o700)).unwrap();
             let hsm = open(home);
             hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "there is room").unwrap();
@@ -302,7 +302,7 @@ impl Locks {
         Self(held)
     }
 
-    fn let_go(mut self) {
+    fn release(mut self) {
         drop(self.0.stdin.take());
         assert!(self.0.wait().unwrap().success());
     }
@@ -350,7 +350,7 @@ fn a_hanging_token_is_unavailable_until_it_responds_again() {
             let response = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
             let message = response.unwrap_err().to_string();
             assert!(message.contains("still hang"), "{message}");
-            locks.let_go();
+            locks.release();
             let key = made.clone();
             let mut again = hsm.run({
                 let key = key.clone();

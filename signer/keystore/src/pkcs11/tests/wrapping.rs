@@ -25,13 +25,13 @@ fn a_secret_opens_with_its_own_context_only() {
         let hsm = open(home);
         let key = hsm.wrapping_key("kek").unwrap();
         assert!(hsm.unseal(&key, b"share 1", &sealed).unwrap() == secret());
-        assert!(matches!(hsm.unseal(&key, b"share 2", &sealed), Err(HsmError::Unopened { .. })));
+        assert!(matches!(hsm.unseal(&key, b"share 2", &sealed), Err(HsmError::DecryptionFailed { .. })));
         for byte in 0..sealed.len() {
             let mut changed = sealed.clone();
             changed[byte] ^= 1;
             let refusal = hsm.unseal(&key, b"share 1", &changed).err();
             assert!(
-                matches!(refusal, Some(HsmError::Unopened { .. } | HsmError::SealedByOther { .. })),
+                matches!(refusal, Some(HsmError::DecryptionFailed { .. } | HsmError::SealedWithOtherKey { .. })),
                 "byte {byte}: {refusal:?}"
             );
         }
@@ -53,7 +53,7 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
         let other = hsm.create_wrapping_key("other").unwrap();
         let sealed = hsm.seal(&key, b"", &secret()).unwrap();
         let refusal = hsm.unseal(&other, b"", &sealed).err();
-        assert!(matches!(refusal, Some(HsmError::SealedByOther { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Some(HsmError::SealedWithOtherKey { .. })), "{refusal:?}");
         let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let template = |label: &[u8], id: u128, more: Attribute| {
             [
@@ -101,7 +101,7 @@ fn a_destroyed_wrapping_key_opens_nothing() {
         let sealed = hsm.seal(&key, b"", &secret()).unwrap();
         let kept = hsm.seal(&other, b"", &secret()).unwrap();
         // Destroying is idempotent, so the request can be retried after a lost response.
-        for _asked_again_after_a_lost_response in 0..2 {
+        for _attempt in 0..2 {
             hsm.destroy_wrapping_key("old").unwrap();
         }
         assert!(hsm.unseal(&key, b"", &sealed).is_err());

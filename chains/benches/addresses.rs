@@ -31,6 +31,9 @@ fn main() {
             address_at(network, (protocol, &key), AddressPath::deposit(index)).unwrap();
         }
         // Microseconds per address equal seconds per million addresses.
-        println!("{network}: {} s for a million", started.elapsed().as_micros() / u128::from(COUNT));
+        println!(
+            "{network}: {} s for a million",
+            started.elapsed().as_micros() / u128::from(COUNT)
+        );
     }
 }

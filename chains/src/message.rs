@@ -17,7 +17,12 @@ pub trait MessageScheme: Sync {
 
     /// Returns the candidate encodings of a raw signature, in the format that other software reads.
     /// There are several if the format includes a recovery ID.
-    fn candidate_encodings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String>;
+    fn candidate_encodings(
+        &self,
+        sender: Sender<'_>,
+        text: &str,
+        signature: &[u8; 64],
+    ) -> Vec<String>;
 
     /// Returns whether `signature` is a valid signature of `text` by `address`. Works for any
     /// address, not only our own.

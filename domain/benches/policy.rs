@@ -195,7 +195,8 @@ fn bench_evaluate(c: &mut Criterion) {
         for rules in RULES {
             let policy = policy(rules);
             let name = format!("{rules} rules, {past} payments before");
-            group.bench_function(name, |b| b.iter(|| black_box(input.evaluate(black_box(&policy)))));
+            group
+                .bench_function(name, |b| b.iter(|| black_box(input.evaluate(black_box(&policy)))));
         }
         group.bench_function(format!("naive sum over {past} payments"), |b| {
             b.iter(|| black_box(input.naive()));

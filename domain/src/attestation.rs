@@ -32,17 +32,17 @@ pub enum AttestedFact {
     Paid(TransferId),
     /// No attempt of the transfer, up to and including `attempt`, has paid or can still pay.
     Unpaid {
-    /// The unpaid transfer.
-    transfer: TransferId,
-    /// The number of the last attempt that the fact covers.
-    attempt: u32,
+        /// The unpaid transfer.
+        transfer: TransferId,
+        /// The number of the last attempt that the fact covers.
+        attempt: u32,
     },
     /// The wallet holds the funds that the open proof of reserves counts for it.
     Reserve {
-    /// The number of the proof of reserves.
-    epoch: u32,
-    /// The wallet whose funds were counted.
-    wallet: WalletId,
+        /// The number of the proof of reserves.
+        epoch: u32,
+        /// The wallet whose funds were counted.
+        wallet: WalletId,
     },
 }
 

@@ -57,8 +57,8 @@ pub enum ClientStatus {
 pub enum ClientStatusAuthor {
     /// The compliance quorum.
     Officers {
-    /// The proposal that the quorum approved.
-    proposal: ProposalId,
+        /// The proposal that the quorum approved.
+        proposal: ProposalId,
     },
     /// A single compliance officer, who can only make a status stricter.
     Officer(UserId),

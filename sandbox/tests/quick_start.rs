@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::Desk;
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, unowned_address, amounts, text};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

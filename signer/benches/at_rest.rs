@@ -115,7 +115,11 @@ fn compare(home: &Path) {
     ] {
         print_result(name, time_decryption(source, times), bare);
     }
-    print_result("a passphrase with its derivation (Argon2id, 64 MiB)", time_key_derivation(&passphrase), bare);
+    print_result(
+        "a passphrase with its derivation (Argon2id, 64 MiB)",
+        time_key_derivation(&passphrase),
+        bare,
+    );
     fs::remove_dir_all(home).unwrap();
 }
 

@@ -71,7 +71,13 @@ fn main() -> Outcome<()> {
 }
 
 /// Prints our time for an operation, the time `other` that it is compared with, and their ratio.
-fn print_result(size: &str, what: &str, ours: Duration, against: &str, other: Duration) -> Outcome<()> {
+fn print_result(
+    size: &str,
+    what: &str,
+    ours: Duration,
+    against: &str,
+    other: Duration,
+) -> Outcome<()> {
     let percent = ours.as_micros().saturating_mul(100).checked_div(other.as_micros()).unwrap_or(0);
     writeln!(
         std::io::stdout(),

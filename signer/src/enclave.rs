@@ -21,9 +21,7 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 #[derive(Debug, thiserror::Error)]
 pub enum EnclaveError {
     /// One of Gramine's attestation files couldn't be read or written.
-    #[error(
-        "can't get a remote attestation quote: {ATTESTATION_DIRECTORY}/{file}: {source}"
-    )]
+    #[error("can't get a remote attestation quote: {ATTESTATION_DIRECTORY}/{file}: {source}")]
     File { file: &'static str, source: io::Error },
     /// The enclave is configured for an attestation type other than DCAP.
     #[error("unsupported attestation type {0:?}: set sgx.remote_attestation to \"dcap\"")]

@@ -63,9 +63,7 @@ pub enum FollowError {
     #[error("the snapshot's last entry, number {0}, is not in this signer's copy of the log")]
     Snapshot(Position),
     /// The follower has halted, for example because an entry violated a rule or a write failed.
-    #[error(
-        "this signer has stopped following the log: {0}. Restart it to resume from disk"
-    )]
+    #[error("this signer has stopped following the log: {0}. Restart it to resume from disk")]
     Halted(String),
 }
 

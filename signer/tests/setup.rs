@@ -59,7 +59,11 @@ fn setup_writes_the_enrollment_file_of_a_configured_signer() {
     let enrollment_file: serde_json::Value = serde_json::from_slice(&enrollment_file).unwrap();
     assert_eq!(enrollment_file["address"], "zurich.example:4000");
     let enrollment: Enrollment = serde_json::from_value(enrollment_file["signer"].clone()).unwrap();
-    assert!(output_text(&output).contains(&enrollment.fingerprint().unwrap()), "{}", output_text(&output));
+    assert!(
+        output_text(&output).contains(&enrollment.fingerprint().unwrap()),
+        "{}",
+        output_text(&output)
+    );
     let config = Config::read(&home.path().join("signer.toml")).unwrap();
     assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
     let passphrase = read_secret(&home.path().join("signer.passphrase")).unwrap();

@@ -274,8 +274,7 @@ impl Application {
         let row = self.transfer(&caller, id).await?;
         let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
         let initiator = initiator.ok_or_else(|| {
-            let reason =
-                "an internal transfer has no initiator, but an officer can stop it";
+            let reason = "an internal transfer has no initiator, but an officer can stop it";
             Refusal::new(ErrorCode::NotTheInitiator, reason)
         })?;
         if caller.user != initiator {

@@ -24,7 +24,7 @@ use super::{Graph, error};
 use crate::{
     application::{Application, views},
     caller::Caller,
-    concurrency::{SlotOwner, Slot},
+    concurrency::{Slot, SlotOwner},
     failure::Failure,
     rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},

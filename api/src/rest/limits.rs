@@ -19,7 +19,7 @@ use crate::{
     access::network_of,
     authorization::LoadShedding,
     caller::Caller,
-    concurrency::{ConcurrencyLimiter, SlotOwner, Slot},
+    concurrency::{ConcurrencyLimiter, Slot, SlotOwner},
     config::Limits,
     failure::Failure,
 };
@@ -84,7 +84,11 @@ impl RateLimits {
     }
 
     /// `None`: the operation is served under any load.
-    pub(super) fn slot(&self, load: LoadShedding, owner: SlotOwner) -> Result<Option<Slot>, Failure> {
+    pub(super) fn slot(
+        &self,
+        load: LoadShedding,
+        owner: SlotOwner,
+    ) -> Result<Option<Slot>, Failure> {
         match load {
             LoadShedding::NeverRefused => Ok(None),
             LoadShedding::BeforeOthers => self.under_way.take_with_priority(owner).map(Some),

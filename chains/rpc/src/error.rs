@@ -9,8 +9,8 @@ pub enum ConnectError {
     /// No client is registered for the network's chain family.
     #[error("Strongroom has no client for nodes of {network}")]
     NoClient {
-    /// The requested network.
-    network: Network,
+        /// The requested network.
+        network: Network,
     },
     /// The registered client belongs to a different chain family than the network. This is a bug.
     #[error(transparent)]

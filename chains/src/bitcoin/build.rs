@@ -96,7 +96,8 @@ pub fn build_batch<K: Into<SpendCondition>>(
             Destination::parse(chain, withdrawal.destination.as_str())?.script(),
         )
     };
-    let change_output = |amount| output(amount, lock(&key_of, change)?.destination(chain)?.script());
+    let change_output =
+        |amount| output(amount, lock(&key_of, change)?.destination(chain)?.script());
     let outputs = withdrawals.iter().map(pay).chain(plan.change.map(change_output));
     let unsigned = build_with(chain, &plan.inputs, outputs.collect::<Result<_, _>>()?, &key_of)?;
     if unsigned.fee()? == plan.fee { Ok(unsigned) } else { Err(BuildError::Unbalanced) }

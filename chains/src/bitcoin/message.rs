@@ -53,7 +53,12 @@ impl MessageScheme for Bitcoin {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn candidate_encodings(&self, sender: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+    fn candidate_encodings(
+        &self,
+        sender: Sender<'_>,
+        _: &str,
+        signature: &[u8; 64],
+    ) -> Vec<String> {
         if Chain::for_network(sender.network).is_ok_and(|chain| chain.cash) {
             cash::message_signatures(signature)
         } else {

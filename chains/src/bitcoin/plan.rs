@@ -295,7 +295,13 @@ fn bump_multisig(
         multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)?
     } else {
         let earlier = parse(stuck.payment()?)?;
-        multisig::replace(&earlier, owns, CHANGE, stuck.subtracts_fee(), bumped(bump, earlier.rate()))?
+        multisig::replace(
+            &earlier,
+            owns,
+            CHANGE,
+            stuck.subtracts_fee(),
+            bumped(bump, earlier.rate()),
+        )?
     };
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),

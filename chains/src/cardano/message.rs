@@ -24,7 +24,12 @@ impl MessageScheme for Cardano {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn candidate_encodings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String> {
+    fn candidate_encodings(
+        &self,
+        sender: Sender<'_>,
+        text: &str,
+        signature: &[u8; 64],
+    ) -> Vec<String> {
         let spelling = || {
             let protocol = sender.key.plan.protocol;
             let key = sender.key.public_key.as_slice();

@@ -210,12 +210,17 @@ impl<'a> Builder<'a> {
 
     /// Returns the payment outputs for `request`. An ADA payment also carries any tokens in
     /// `moved_utxos`.
-    fn pays(&self, request: &TransferRequest, moved_utxos: &[Utxo]) -> Result<PaymentOutputs, PlanError> {
+    fn pays(
+        &self,
+        request: &TransferRequest,
+        moved_utxos: &[Utxo],
+    ) -> Result<PaymentOutputs, PlanError> {
         if request.is_batch() {
             let output = |withdrawal: &BatchWithdrawal| {
                 let to =
                     address::parse(self.network, withdrawal.destination.as_str()).map_err(bad)?;
-                let lovelace = u64::try_from(withdrawal.amount.units()).map_err(|_| amount_overflow())?;
+                let lovelace =
+                    u64::try_from(withdrawal.amount.units()).map_err(|_| amount_overflow())?;
                 Ok::<_, TransactionError>(Output { to, lovelace, tokens: Bundle::new() })
             };
             let outputs = request.withdrawals().iter().map(output).collect::<Result<_, _>>()?;
@@ -228,7 +233,11 @@ impl<'a> Builder<'a> {
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_utxos)?;
             let output = Output { to, lovelace: amount, tokens };
-            return Ok(PaymentOutputs { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
+            return Ok(PaymentOutputs {
+                outputs: vec![output],
+                subtract_fee,
+                lovelace_with_token: 0,
+            });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder with the same encoded size as the real amount.
@@ -278,7 +287,9 @@ impl<'a> Builder<'a> {
         let draft = self.draft(utxos, paid)?;
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
-            Some(PaymentOutputs { subtract_fee: true, .. }) => self.pay_fee_from_payment(draft, change)?,
+            Some(PaymentOutputs { subtract_fee: true, .. }) => {
+                self.pay_fee_from_payment(draft, change)?
+            }
             Some(_) | None => self.pay_fee_from_change(
                 draft,
                 change,
@@ -348,7 +359,7 @@ impl<'a> Builder<'a> {
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
             let reason = format!(
-            "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
+                "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
             a minimum change output"
             );
             return Err(PlanError::NotYet(reason));
@@ -358,7 +369,11 @@ impl<'a> Builder<'a> {
 
     /// Completes `draft`, paying the fee from the payment. The change belongs to other clients, so
     /// it is left intact.
-    fn pay_fee_from_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
+    fn pay_fee_from_payment(
+        &self,
+        draft: Transaction,
+        change: Output,
+    ) -> Result<Transaction, PlanError> {
         let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
         } else if change.lovelace >= min_lovelace(&change, self.tx_params.per_output_byte)? {

@@ -185,7 +185,10 @@ fn transactions_match_cardano_serialization_lib() {
         assert_eq!((&signed.raw, &signed.id), (&raw, &id), "{name}");
         assert_eq!(Cardano.check_signed(sender, &unsigned, &raw), Ok(signed));
         assert_eq!(Cardano.signatures(&raw), Some(vec![signature]));
-        assert!(Transaction::parse(raw.as_slice()).is_err(), "a signed transaction must not parse as unsigned");
+        assert!(
+            Transaction::parse(raw.as_slice()).is_err(),
+            "a signed transaction must not parse as unsigned"
+        );
         assert!(Cardano.assemble(sender, &unsigned, &[[7; 64]]).is_err());
         assert!(Cardano.assemble(sender, &unsigned, &[]).is_err());
     }
@@ -229,7 +232,10 @@ fn a_device_key_controls_many_distinct_addresses() {
     assert!(addresses.iter().all(|address| address::belongs_to(Network::CARDANO, address, &own)));
     let path = AddressPath::deposit(1);
     let child = address::at(Network::CARDANO, Protocol::FrostEd25519, &own, path).unwrap();
-    assert!(!address::belongs_to(Network::CARDANO, &child, &own), "a FROST address has its own child key");
+    assert!(
+        !address::belongs_to(Network::CARDANO, &child, &own),
+        "a FROST address has its own child key"
+    );
 }
 
 /// Returns a withdrawal, two UTXOs with 10 ADA in total, and the two tokens that the first UTXO
@@ -254,7 +260,11 @@ fn the_ada_sent_with_a_token_counts_toward_the_fee() {
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
     let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + TOKEN_OUTPUT_ADA).into()));
-    assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "the inputs are at two addresses");
+    assert_eq!(
+        withdrawal.judge(bytes(&honest)).unwrap().sign.len(),
+        2,
+        "the inputs are at two addresses"
+    );
     let changed = |change: &dyn Fn(&mut Vec<Output>)| {
         let mut outputs = honest.outputs.clone();
         change(&mut outputs);
@@ -353,7 +363,11 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         let read = Transaction::parse(planned.unsigned.as_slice()).unwrap();
         let size = u64::try_from(planned.unsigned.as_slice().len()).unwrap();
         assert!(read.fee >= PER_BYTE * size + PER_TRANSACTION, "the fee is below the minimum");
-        assert_eq!(read.ttl.is_none(), tier == Tier::Cold, "offline signing takes too long for a TTL");
+        assert_eq!(
+            read.ttl.is_none(),
+            tier == Tier::Cold,
+            "offline signing takes too long for a TTL"
+        );
     }
 }
 

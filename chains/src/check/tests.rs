@@ -382,7 +382,11 @@ impl ApprovedWithdrawal {
 
     /// Like [`Self::judge`], but the logged fee differs from the transaction's cost by
     /// `fee_offset`.
-    fn judge_with_fee_offset(&mut self, unsigned: Bytes, fee_offset: i128) -> Result<CheckedTx, Refusal> {
+    fn judge_with_fee_offset(
+        &mut self,
+        unsigned: Bytes,
+        fee_offset: i128,
+    ) -> Result<CheckedTx, Refusal> {
         self.approve();
         let attempt = self.attempt(unsigned);
         let fee = Amount::new(attempt.fee.units().checked_add_signed(fee_offset).unwrap());
@@ -621,7 +625,10 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                     // Where only expiry separates attempts, a transaction's conflict key is
                     // specific to that transaction, so it may change.
                     let relies_on_expiry = network.funds() == FundsModel::AccountWithExpiry;
-                    assert!(relies_on_expiry || decoded.takes.keys().eq(honest.takes.keys()), "{network}");
+                    assert!(
+                        relies_on_expiry || decoded.takes.keys().eq(honest.takes.keys()),
+                        "{network}"
+                    );
                 }
             }
             let cut = Bytes(payment.0[..at].to_vec());
@@ -653,9 +660,15 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
         }
         // The logged fee differs from the transaction's.
         let payment = withdrawal.payment(&approved, &utxos(), NONCE);
-        refused(withdrawal.judge_with_fee_offset(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
+        refused(
+            withdrawal.judge_with_fee_offset(payment.clone(), -1),
+            ErrorCode::SignerIntentMismatch,
+        );
         if network.caps_costs() {
-            refused(withdrawal.judge_with_fee_offset(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
+            refused(
+                withdrawal.judge_with_fee_offset(payment.clone(), 1),
+                ErrorCode::SignerIntentMismatch,
+            );
         }
         // The fee is above the approved max fee.
         withdrawal.intent.max_fee = Amount::new(1);
@@ -672,8 +685,14 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(MAX_FEE) - i128::try_from(cost).unwrap();
-        assert_eq!(withdrawal.judge_with_fee_offset(payment.clone(), room).is_ok(), !network.caps_costs());
-        refused(withdrawal.judge_with_fee_offset(payment, room + 1), ErrorCode::SignerIntentMismatch);
+        assert_eq!(
+            withdrawal.judge_with_fee_offset(payment.clone(), room).is_ok(),
+            !network.caps_costs()
+        );
+        refused(
+            withdrawal.judge_with_fee_offset(payment, room + 1),
+            ErrorCode::SignerIntentMismatch,
+        );
     }
 }
 
@@ -781,7 +800,9 @@ fn a_consolidation_returns_everything_to_the_wallet() {
     withdrawal.intent =
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let consolidation = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    assert!(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, consolidation.clone()).is_ok());
+    assert!(
+        withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, consolidation.clone()).is_ok()
+    );
     refused(
         withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest),
         ErrorCode::SignerIntentMismatch,
@@ -1042,10 +1063,14 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let replacement_bump =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
     let second =
-        replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, replacement_bump).unwrap();
+        replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, replacement_bump)
+            .unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
-    assert!(withdrawal.check().is_ok(), "a replacement conflicts with the first attempt and its child");
+    assert!(
+        withdrawal.check().is_ok(),
+        "a replacement conflicts with the first attempt and its child"
+    );
     let number = withdrawal.transfer.attempts().unwrap().current.attempt;
     withdrawal.sign();
     let of_second = cpfp_of(&withdrawal, &second, higher);
@@ -1083,7 +1108,8 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
         let high = Signature::from_scalars(r, -s).unwrap().to_bytes().into();
         let third_party = SigningKey::from_slice(&[2; 32]).unwrap();
         let third_party_signature: Signature = third_party.sign_prehash(&hash).unwrap();
-        let third_party_signature = third_party_signature.normalize_s().unwrap_or(third_party_signature).to_bytes().into();
+        let third_party_signature =
+            third_party_signature.normalize_s().unwrap_or(third_party_signature).to_bytes().into();
         for wrong in [high, third_party_signature, sign([7; 32])] {
             assert!(withdrawal.case().assemble(&[wrong]).is_err(), "{network}");
         }
@@ -1142,7 +1168,11 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let judge =
         |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.code);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
-    assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "omitted change would be unspendable");
+    assert_eq!(
+        judge(&[]),
+        Err(ErrorCode::SignerIntentMismatch),
+        "omitted change would be unspendable"
+    );
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
     for invented in [
         paid,

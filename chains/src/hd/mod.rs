@@ -66,7 +66,11 @@ const fn derivation(protocol: Protocol) -> Derivation {
 }
 
 /// Derives the compressed secp256k1 public key of the address at `path`.
-pub(crate) fn point_at(protocol: Protocol, key: &[u8], path: AddressPath) -> Result<[u8; 33], NoKey> {
+pub(crate) fn point_at(
+    protocol: Protocol,
+    key: &[u8],
+    path: AddressPath,
+) -> Result<[u8; 33], NoKey> {
     let no_key = NoKey::Protocol { protocol, path };
     match derivation(protocol) {
         Derivation::WithChildren | Derivation::Alone if path == AddressPath::OMNIBUS => {

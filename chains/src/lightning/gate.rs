@@ -85,10 +85,10 @@ pub enum InstructionProgress {
     /// The instruction has had no effect so far. The gate retries it if it is resubmitted before it
     /// expires.
     Failed {
-    /// The category of the failure.
-    reason: InstructionFailure,
-    /// A human-readable explanation.
-    message: String,
+        /// The category of the failure.
+        reason: InstructionFailure,
+        /// A human-readable explanation.
+        message: String,
     },
 }
 

@@ -134,8 +134,10 @@ impl ChainFamily for Solana {
         let signers = message::Message::parse(unsigned.as_slice())?.signers;
         let wallet_keys = [omnibus_key(sender)?, sender.ed25519_key().map_err(bad)?];
         if let Some(foreign_key) = signers.iter().find(|signer| !wallet_keys.contains(signer)) {
-        let foreign_key = address::encode(foreign_key).map_err(bad)?;
-        return Err(bad(format!("{foreign_key} would have to sign, and it isn't the wallet's")));
+            let foreign_key = address::encode(foreign_key).map_err(bad)?;
+            return Err(bad(format!(
+                "{foreign_key} would have to sign, and it isn't the wallet's"
+            )));
         }
         check_count(signatures, signers.len())?;
         let is_valid = |(signer, signature): (&Key, &[u8; 64])| {

@@ -96,7 +96,8 @@ impl Planner for Starknet {
         let offer = Offer {
             tx_params,
             gas,
-            nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt to replace"))?,
+            nonce: nonce
+                .ok_or_else(|| PlanError::not_yet("there is no earlier attempt to replace"))?,
             min_price: min_replacement_price(prices.max().unwrap_or_default()),
             max_fee: stuck.max_fee,
         };

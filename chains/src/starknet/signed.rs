@@ -74,7 +74,12 @@ pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
 /// Builds an unsigned `INVOKE` for a node to simulate, which yields the payment's gas estimate.
 ///
 /// Returns `None` if the policy doesn't list the token or an address is invalid.
-pub fn simulation_request(from: &Address, payment: &Payment, tokens: &Tokens, nonce: u64) -> Option<Value> {
+pub fn simulation_request(
+    from: &Address,
+    payment: &Payment,
+    tokens: &Tokens,
+    nonce: u64,
+) -> Option<Value> {
     let network = payment.asset.network();
     let from = super::parse(network, from.as_str()).ok()?;
     let pays = token::pays(payment, tokens).ok()?;

@@ -7,9 +7,9 @@
 //! `tests/vectors/SOURCES.md`.
 
 use super::{
-    AccountDeployment, Starknet, StarknetTxParams, account, signed, submission, token,
+    AccountDeployment, Starknet, StarknetTxParams, account, signed, simulation_request, submission,
+    token,
     transaction::{Bound, TokenTransfer, Transaction},
-    simulation_request,
 };
 use crate::{
     AddressError, ChainFamily, Payment, PlanError, Planner as _, StuckTransfer, WalletContext,

@@ -25,7 +25,10 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
     }
     let contract = address::parse(network, id.contract().as_str())?;
     if contract == STRK.to_bytes_be() {
-        return refuse(id.to_string(), "another contract, because STRK needs no entry in the policy");
+        return refuse(
+            id.to_string(),
+            "another contract, because STRK needs no entry in the policy",
+        );
     }
     Ok(id.clone().with_contract(address::encode(&contract)?))
 }

@@ -52,7 +52,9 @@ impl Suite for Taproot {
         path: Option<KeyPath>,
     ) -> Result<Option<Scalar<Self>>, CombineError> {
         let Some(path) = path else {
-            return Err(CombineError::Unsignable("a Taproot key requires a derivation path to sign"));
+            return Err(CombineError::Unsignable(
+                "a Taproot key requires a derivation path to sign",
+            ));
         };
         let child = GroupKey::from_bytes(public_key).and_then(|key| key.child(path));
         let offset = child.map_err(corrupt)?.offset();

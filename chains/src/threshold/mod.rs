@@ -55,10 +55,10 @@ pub enum CombineError {
     /// A participant sent a malformed or provably invalid message.
     #[error("participant {participant}: {reason}")]
     Culprit {
-    /// The number of the participant at fault.
-    participant: u16,
-    /// What was wrong with its message.
-    reason: String,
+        /// The number of the participant at fault.
+        participant: u16,
+        /// What was wrong with its message.
+        reason: String,
     },
     /// The result is invalid, and the fault can't be attributed to a participant.
     #[error("the partial signatures can't be combined: {0}")]

@@ -91,7 +91,8 @@ impl ChainFamily for Tron {
         let id = transaction::id(unsigned.as_slice());
         let trx_paid = if asset.is_native() { parsed.amount } else { Amount::ZERO };
         let trx_spent = trx_paid.checked_add(cost);
-        let trx_spent = trx_spent.ok_or_else(|| bad("the amount plus the fee exceeds 2^128 sun"))?;
+        let trx_spent =
+            trx_spent.ok_or_else(|| bad("the amount plus the fee exceeds 2^128 sun"))?;
         let txid = Txid::from(hex::encode(id));
         Ok(DecodedTx {
             payments: vec![payment],

@@ -10,7 +10,7 @@
 
 use super::{
     Tron, account, address, token,
-    transaction::{Call, BANDWIDTH_COST, NATIVE_COST, Transaction, transfer_tag},
+    transaction::{BANDWIDTH_COST, Call, NATIVE_COST, Transaction, transfer_tag},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,

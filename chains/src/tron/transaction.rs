@@ -103,8 +103,10 @@ impl Transaction {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, TransactionError> {
         let is_same = |read: &Self| read.encode().is_ok_and(|reencoded| reencoded == bytes);
         Self::read(bytes).filter(is_same).ok_or_else(|| {
-            bad("expected a payment of TRX, or of a token by `transfer`, in Strongroom's canonical \
-            encoding")
+            bad(
+                "expected a payment of TRX, or of a token by `transfer`, in Strongroom's canonical \
+            encoding",
+            )
         })
     }
 
@@ -161,7 +163,8 @@ impl Transaction {
 
     /// Returns the maximum fee, in sun.
     pub(super) fn cost(&self) -> Amount {
-        let sun = self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(BANDWIDTH_COST));
+        let sun =
+            self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(BANDWIDTH_COST));
         Amount::new(sun.into())
     }
 }

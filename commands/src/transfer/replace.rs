@@ -161,7 +161,8 @@ impl Transfers {
             let approved = attempts.request.intent.max_fee;
             let max_fee = if cancels { max_cancellation_fee(state, attempts) } else { approved };
             // Earlier attempts may have paid fees without moving anything, and the max fee is for all attempts together.
-            let lost_fees = TransferContext::from_state(state, id)?.fees_lost_before(next_number)?;
+            let lost_fees =
+                TransferContext::from_state(state, id)?.fees_lost_before(next_number)?;
             let remaining_max_fee = max_fee.checked_sub(lost_fees).unwrap_or_default();
             let stuck = StuckTransfer { attempts, returns, max_fee: remaining_max_fee };
             let context = WalletContext::from_state(state, attempts.request.intent.wallet)?

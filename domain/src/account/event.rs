@@ -91,10 +91,10 @@ pub enum Cause {
     Transfer(TransferId),
     /// A quorum approved a book transfer between accounts.
     BookTransfer {
-    /// The proposal that approved it.
-    proposal: ProposalId,
-    /// Its external ID in the institution's accounting system.
-    reference: Label,
+        /// The proposal that approved it.
+        proposal: ProposalId,
+        /// Its external ID in the institution's accounting system.
+        reference: Label,
     },
 }
 

@@ -79,45 +79,20 @@ impl Deref for ActiveAccount {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Opens the account with a zero balance.
-    Open {
-        client: ClientId,
-        asset: Asset,
-    },
+    Open { client: ClientId, asset: Asset },
     /// Restricts the account to paying a single address.
     Restrict(Restricted),
     /// Credits a confirmed deposit. Repays any overdraft first.
-    Credit {
-        account: AccountId,
-        deposit: DepositId,
-        wallet: WalletId,
-        amount: Amount,
-    },
+    Credit { account: AccountId, deposit: DepositId, wallet: WalletId, amount: Amount },
     /// Reverses a deposit that a reorg removed. Whatever is no longer available becomes an
     /// overdraft.
-    Reverse {
-        account: AccountId,
-        deposit: DepositId,
-        wallet: WalletId,
-        amount: Amount,
-    },
+    Reverse { account: AccountId, deposit: DepositId, wallet: WalletId, amount: Amount },
     /// Debits the account's leg of a book transfer.
-    BookFrom {
-        account: AccountId,
-        cause: Cause,
-        amount: Amount,
-    },
+    BookFrom { account: AccountId, cause: Cause, amount: Amount },
     /// Credits the account's leg of a book transfer. Repays any overdraft first.
-    BookTo {
-        account: AccountId,
-        cause: Cause,
-        amount: Amount,
-    },
+    BookTo { account: AccountId, cause: Cause, amount: Amount },
     /// Reserves a transfer's amount and max fee.
-    PlaceHold {
-        transfer: TransferId,
-        asset: Asset,
-        amount: Amount,
-    },
+    PlaceHold { transfer: TransferId, asset: Asset, amount: Amount },
     /// Increases a hold, because the transfer's max fee was raised.
     RaiseHold {
         transfer: TransferId,
@@ -129,9 +104,7 @@ pub enum Command {
     /// Reverses a payment that a reorg reverted, and puts the refunded amount back on hold.
     Restore(Charge),
     /// Releases the hold of a transfer that ended without a payment.
-    VoidHold {
-        transfer: TransferId,
-    },
+    VoidHold { transfer: TransferId },
     /// Records that a supervisor requested the client's name.
     RequestName(NameRequested),
 }

@@ -98,12 +98,16 @@ fn commands_on_an_unopened_account_are_refused() {
 fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     let history = [opened(), deposited(100)];
     given::<Account>(history.clone()).when(place_hold(1, 100)).then([held(1, 100)]);
-    given::<Account>(history.clone()).when(place_hold(1, 101)).then_refused(ErrorCode::AccountOverdraw);
+    given::<Account>(history.clone())
+        .when(place_hold(1, 101))
+        .then_refused(ErrorCode::AccountOverdraw);
     let asset = Network::BITCOIN.native_asset();
     let other = Command::PlaceHold { transfer: transfer(1), asset, amount: Amount::new(1) };
     given::<Account>(history).when(other).then_refused(ErrorCode::AccountState);
     let history = [opened(), deposited(100), held(1, 60)];
-    given::<Account>(history.clone()).when(place_hold(2, 41)).then_refused(ErrorCode::AccountOverdraw);
+    given::<Account>(history.clone())
+        .when(place_hold(2, 41))
+        .then_refused(ErrorCode::AccountOverdraw);
     given::<Account>(history).when(place_hold(1, 1)).then_refused(ErrorCode::HoldState);
 }
 
@@ -202,7 +206,9 @@ fn a_reversal_beyond_what_is_available_leaves_an_overdraft() {
 fn an_overdraft_stops_holds_until_a_deposit_covers_it() {
     let overdrawn = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
     let history = [opened(), deposited(100), overdrawn];
-    given::<Account>(history.clone()).when(place_hold(1, 1)).then_refused(ErrorCode::AccountOverdraft);
+    given::<Account>(history.clone())
+        .when(place_hold(1, 1))
+        .then_refused(ErrorCode::AccountOverdraft);
     let after = given::<Account>(history).when(credit(70)).then([posted(&[
         (CUSTODY, OVERDRAFT, 60, Purpose::OverdraftCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),

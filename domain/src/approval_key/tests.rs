@@ -243,7 +243,8 @@ fn only_valid_keys_of_the_relying_party_are_enrolled() {
         assert!(!with(credential, rp_id, origin), "{rp_id} {origin}");
     }
     let uncompressed = secret().verifying_key().to_encoded_point(false);
-    for bytes in [uncompressed.as_bytes().to_vec(), vec![2; 32], [vec![2], vec![0xff; 32]].concat()] {
+    for bytes in [uncompressed.as_bytes().to_vec(), vec![2; 32], [vec![2], vec![0xff; 32]].concat()]
+    {
         let refusal = ApprovalKey::P256 { key: Bytes(bytes) }.check().expect_err("no key");
         assert_eq!(refusal.code, ErrorCode::ApprovalKeyInvalid);
     }

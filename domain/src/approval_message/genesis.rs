@@ -52,9 +52,7 @@ fn describe_signer(signer: &Enrollment) -> Message {
         .line(phrase!("signer {}", id))
         .line(phrase!("  identity {}", identity_key))
         .line(phrase!("  sealing {}", sealing_key))
-        .lines(
-            running.iter().map(|running| phrase!("  says it runs {}", describe_build(running))),
-        )
+        .lines(running.iter().map(|running| phrase!("  says it runs {}", describe_build(running))))
         .line(link)
         .lines(label.iter().map(|label| phrase!("  known as {}", label)))
 }

@@ -208,7 +208,8 @@ fn gas_top_up_path(
     collecting_wallet: WalletId,
 ) -> Result<Option<AddressPath>, Refusal> {
     let InternalRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
-    let refuse_destination = || refuse(format!("an internal transfer can't go to {}", intent.destination));
+    let refuse_destination =
+        || refuse(format!("an internal transfer can't go to {}", intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return refuse_destination() };
     let is_collected = *to == collecting_wallet;

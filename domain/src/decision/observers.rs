@@ -115,7 +115,12 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
 /// Returns `None` while a deposit to the address is still confirming or a transfer's outcome is
 /// unverified, because either could look like a surplus. This scans a week of deposits, which is
 /// acceptable because it runs rarely.
-fn ledger_balance_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
+fn ledger_balance_at(
+    state: &State,
+    wallet: WalletId,
+    address: &Address,
+    asset: Asset,
+) -> Option<Amount> {
     let active_wallet = state.active_wallet(wallet).ok()?;
     let path = active_wallet.addresses.get(address)?.path;
     if has_unverified_transfer(state, wallet, address, path) {

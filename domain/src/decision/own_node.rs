@@ -122,7 +122,10 @@ pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Ref
 ///
 /// Otherwise a compromised server could make room by falsely confirming withdrawals, fill it with
 /// invented deposits, and then revert the withdrawals.
-pub(super) fn check_reverted_withdrawal(state: &State, payment: &ConfirmedPayment) -> Result<(), Refusal> {
+pub(super) fn check_reverted_withdrawal(
+    state: &State,
+    payment: &ConfirmedPayment,
+) -> Result<(), Refusal> {
     let request = &payment.attempts.request;
     // An internal transfer opens or closes a channel, so its funds never left the node's balance.
     if request.internal.is_some() {

@@ -217,7 +217,11 @@ pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) ->
 
 /// Voids the remaining proposals of a transfer that has ended: the one for the payment, and any for
 /// its cancellation.
-pub(crate) fn void_all_proposals(state: &State, transfer: &Transfer, reason: &str) -> DecisionResult {
+pub(crate) fn void_all_proposals(
+    state: &State,
+    transfer: &Transfer,
+    reason: &str,
+) -> DecisionResult {
     let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
@@ -307,7 +311,11 @@ pub(super) fn end(
 ) -> DecisionResult {
     let intent = &state.request(id)?.intent;
     let events = state.decide_transfer(id, command)?;
-    Ok(events.and(holds::void(state, intent)?).and(void_all_proposals(state, state.transfer(id), reason)?))
+    Ok(events.and(holds::void(state, intent)?).and(void_all_proposals(
+        state,
+        state.transfer(id),
+        reason,
+    )?))
 }
 
 /// Stops a transfer on one security officer's authority. Once signers may have seen an attempt,

@@ -197,7 +197,10 @@ fn status_of(
 ) -> ScreeningStatus {
     let mut waits = BTreeMap::new();
     for (check, max_age_s) in checks {
-        let party = match screened_subjects.iter().find_map(|about| newest_result(state, about, check)) {
+        let party = match screened_subjects
+            .iter()
+            .find_map(|about| newest_result(state, about, check))
+        {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
             Some(newest) if newest.verdict == ScreeningVerdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");

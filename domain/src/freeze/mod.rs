@@ -109,10 +109,10 @@ pub enum Command {
     Set(Set),
     /// Lifts a freeze after a quorum's approval.
     Lift {
-    /// The freeze to lift.
-    freeze: FreezeId,
-    /// The proposal that the quorum approved.
-    proposal: ProposalId,
+        /// The freeze to lift.
+        freeze: FreezeId,
+        /// The proposal that the quorum approved.
+        proposal: ProposalId,
     },
 }
 

@@ -16,8 +16,8 @@ pub enum SignerChange {
     Enroll(Enrollment),
     /// Removes a signer that holds no key. It stops being a witness.
     Retire {
-    /// The signer to remove.
-    signer: SignerId,
+        /// The signer to remove.
+        signer: SignerId,
     },
 }
 

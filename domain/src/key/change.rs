@@ -91,7 +91,9 @@ impl KeyChange {
         if active.plan.protocol.scheme() != KeyScheme::Threshold {
             return refuse_plan("only an MPC key can have its shares changed".to_owned());
         }
-        if let Some(non_participant) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
+        if let Some(non_participant) =
+            self.dropped.iter().find(|id| active.index_of(**id).is_none())
+        {
             return refuse_plan(format!("signer {non_participant} does not hold the key"));
         }
         let mut after = active.participants.clone();

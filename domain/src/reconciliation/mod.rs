@@ -91,12 +91,12 @@ pub enum DiscrepancyKind {
     },
     /// A counter in a read model, compared with the log at the same position.
     ReadModel {
-    /// The name of the counter.
-    counter: Label,
-    /// The value according to the log.
-    ledger: Amount,
-    /// The value in the read model.
-    model: Amount,
+        /// The name of the counter.
+        counter: Label,
+        /// The value according to the log.
+        ledger: Amount,
+        /// The value in the read model.
+        model: Amount,
     },
 }
 

@@ -125,10 +125,10 @@ pub enum AddressOwnershipProof {
     /// The address sent an amount that the compliance server chose (a Satoshi test). Only that
     /// server has verified the amount.
     Payment {
-    /// The time at which the client gave the proof.
-    at: Timestamp,
-    /// The deposit that carried the amount.
-    deposit: DepositId,
+        /// The time at which the client gave the proof.
+        at: Timestamp,
+        /// The deposit that carried the amount.
+        deposit: DepositId,
     },
 }
 
@@ -154,8 +154,8 @@ pub enum ScreeningAuthor {
     },
     /// Compliance officers. Their result remains valid until the transfer or deposit ends.
     Officers {
-    /// The proposal that they approved.
-    proposal: ProposalId,
+        /// The proposal that they approved.
+        proposal: ProposalId,
     },
 }
 

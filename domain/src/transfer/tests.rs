@@ -153,7 +153,9 @@ fn each_step_requires_the_previous_one() {
     ];
     for (needs, command) in steps {
         for before in 0..needs {
-            given::<Transfer>(lifecycle(before)).when(command()).then_refused(ErrorCode::TransferState);
+            given::<Transfer>(lifecycle(before))
+                .when(command())
+                .then_refused(ErrorCode::TransferState);
         }
         assert!(given::<Transfer>(lifecycle(needs)).is().decide(command()).is_ok());
         given::<Transfer>(lifecycle(6)).when(command()).then_refused(ErrorCode::TransferState);
@@ -171,7 +173,9 @@ fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
     given::<Transfer>(lifecycle(3)).when(authorize(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
         // Once an attempt is signed, its replacement must pay a higher fee.
-        given::<Transfer>(lifecycle(steps)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(lifecycle(steps))
+            .when(authorize(2, 5))
+            .then_refused(ErrorCode::AttemptState);
         given::<Transfer>(lifecycle(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
     }
     given::<Transfer>(lifecycle(6)).when(authorize(2, 6)).then_refused(ErrorCode::TransferState);
@@ -199,13 +203,19 @@ fn a_confirmed_payment_has_the_approved_amount_and_fee() {
         given::<Transfer>(lifecycle(steps))
             .when(confirm(1, 99, 5))
             .then_refused(ErrorCode::AmountInvalid);
-        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::MaxFee);
+        given::<Transfer>(lifecycle(steps))
+            .when(confirm(1, 100, 11))
+            .then_refused(ErrorCode::MaxFee);
         given::<Transfer>(lifecycle(steps))
             .when(confirm(2, 100, 5))
             .then_refused(ErrorCode::AttemptState);
         // Within the transfer's max fee, but above the fee authorized for this attempt.
-        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::MaxFee);
-        given::<Transfer>(lifecycle(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
+        given::<Transfer>(lifecycle(steps))
+            .when(confirm(1, 100, 6))
+            .then_refused(ErrorCode::MaxFee);
+        given::<Transfer>(lifecycle(steps))
+            .when(confirm(1, 100, 5))
+            .then([confirmed(1, 100, 5).into()]);
     }
 }
 
@@ -220,11 +230,15 @@ fn a_transfer_fails_either_before_it_is_signed_or_on_chain() {
     };
     for steps in [2, 3] {
         given::<Transfer>(lifecycle(steps)).when(fail()).then([failed()]);
-        given::<Transfer>(lifecycle(steps)).when(on_chain(1, 1)).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(lifecycle(steps))
+            .when(on_chain(1, 1))
+            .then_refused(ErrorCode::TransferState);
     }
     for steps in [4, 5] {
         given::<Transfer>(lifecycle(steps)).when(fail()).then_refused(ErrorCode::TransferState);
-        given::<Transfer>(lifecycle(steps)).when(on_chain(2, 1)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(lifecycle(steps))
+            .when(on_chain(2, 1))
+            .then_refused(ErrorCode::AttemptState);
         given::<Transfer>(lifecycle(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::MaxFee);
         given::<Transfer>(lifecycle(steps)).when(on_chain(1, 10)).then([failed()]);
     }
@@ -238,7 +252,9 @@ fn a_transfer_cannot_be_canceled_once_signing_starts() {
         given::<Transfer>(lifecycle(steps)).when(cancel(INITIATOR)).then([Canceled {}.into()]);
         given::<Transfer>(lifecycle(steps)).when(Command::Expire).then([Expired {}.into()]);
         let other = UserId(Uuid::from_u128(99));
-        given::<Transfer>(lifecycle(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
+        given::<Transfer>(lifecycle(steps))
+            .when(cancel(other))
+            .then_refused(ErrorCode::NotTheInitiator);
     }
     given::<Transfer>(lifecycle(1)).when(Command::Reject).then([Rejected {}.into()]);
     given::<Transfer>(lifecycle(2)).when(Command::Reject).then_refused(ErrorCode::TransferState);
@@ -246,7 +262,9 @@ fn a_transfer_cannot_be_canceled_once_signing_starts() {
         given::<Transfer>(lifecycle(steps))
             .when(cancel(INITIATOR))
             .then_refused(ErrorCode::TransferState);
-        given::<Transfer>(lifecycle(steps)).when(Command::Expire).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(lifecycle(steps))
+            .when(Command::Expire)
+            .then_refused(ErrorCode::TransferState);
     }
 }
 
@@ -268,6 +286,7 @@ fn a_confirmed_payment_can_be_reverted_until_it_is_finalized() {
             Err(ErrorCode::TransferState)
         );
     }
-    let finalized = given::<Transfer>(lifecycle(6)).when(Command::Finalize).then([Finalized {}.into()]);
+    let finalized =
+        given::<Transfer>(lifecycle(6)).when(Command::Finalize).then([Finalized {}.into()]);
     assert_eq!(finalized, Transfer::Closed(ClosedTransfer::Confirmed));
 }

@@ -144,7 +144,11 @@ fn old_buckets_are_pruned_but_the_last_31_days_are_kept() {
         usage.settle(TransferId(id(u128::from(day))));
     }
     let last = at((daily - 1) * DAY);
-    assert_eq!(amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999), 32, "including the first hour");
+    assert_eq!(
+        amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999),
+        32,
+        "including the first hour"
+    );
     // Each of the 400 clients made one request, so most of their groups must have been pruned.
     assert!(usage.sums.len() < 100, "{} groups", usage.sums.len());
     assert!(retained_buckets(&usage) < 500, "{} hours", retained_buckets(&usage));

@@ -137,7 +137,10 @@ impl Wallet {
 
 /// Returns the successor of the intent's rotated wallet, if the destination is the paying account's
 /// own address there. The funds then remain with the same client.
-pub(crate) fn paid_successor(wallets: &BTreeMap<WalletId, Wallet>, intent: &Intent) -> Option<WalletId> {
+pub(crate) fn paid_successor(
+    wallets: &BTreeMap<WalletId, Wallet>,
+    intent: &Intent,
+) -> Option<WalletId> {
     let from = wallets.get(&intent.wallet)?.active().ok()?;
     let successor = from.rotation.as_ref()?.rotation.successor;
     let to = wallets.get(&successor)?.active().ok()?;

@@ -113,7 +113,9 @@ fn each_branch_counts_its_own_addresses() {
             .then_refused(ErrorCode::AddressState);
     }
     let without_account = AddressDerived { account: None, ..derived(Branch::Deposit, 1) };
-    given::<Wallet>(history).when(Command::Derive(without_account)).then_refused(ErrorCode::AddressState);
+    given::<Wallet>(history)
+        .when(Command::Derive(without_account))
+        .then_refused(ErrorCode::AddressState);
 }
 
 #[test]
@@ -137,8 +139,9 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
     given::<Wallet>(history.clone())
         .when(reservation(deposit_nonce(2, 1, 50)))
         .then_refused(ErrorCode::WalletReserved);
-    let wallet =
-        given::<Wallet>(history).when(reservation(deposit_nonce(2, 0, 50))).then([deposit_nonce(2, 0, 50).into()]);
+    let wallet = given::<Wallet>(history)
+        .when(reservation(deposit_nonce(2, 0, 50)))
+        .then([deposit_nonce(2, 0, 50).into()]);
     assert_eq!(omnibus_funds(&wallet), (60, 40, 1), "the omnibus address is unaffected");
     let funds = &wallet.active().expect("open").funds;
     assert_eq!(funds.total(ETH), Amount::new(150));
@@ -222,7 +225,9 @@ fn account_nonces_are_taken_in_order_and_once() {
             .when(reservation(n, wrong, units))
             .then_refused(ErrorCode::WalletReserved);
     }
-    given::<Wallet>(history.clone()).when(reservation(2, 1, 61)).then_refused(ErrorCode::WalletFunds);
+    given::<Wallet>(history.clone())
+        .when(reservation(2, 1, 61))
+        .then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history).cannot_be_followed_by(nonce(2, 0, 1));
 }
 

@@ -133,7 +133,8 @@ pub fn stopped_and_released() -> TestLedger {
     let discrepancy = surplus.discrepancy;
     let amount = Amount::new(5_000);
     run(&mut ledger, Command::FindDiscrepancy(surplus));
-    let (proposal, propose) = propose(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
+    let (proposal, propose) =
+        propose(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
     run(&mut ledger, propose);
     ledger.approve(proposal, &[ANN, BEN]);
     run(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));

@@ -125,7 +125,8 @@ impl TestLedger {
         let initiator = INITIATOR;
         let expires_at = self.in_an_hour();
         let cosigners = Vec::new();
-        let request_key = |plan| Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
+        let request_key =
+            |plan| Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
         self.execute(request_key(plan.clone())).unwrap();
         self.approve(proposal, &[ANN, BEN]);
         for participant in &plan.participants {

@@ -122,7 +122,10 @@ fn the_approval_message_for_a_policy_shows_what_would_change() {
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id, scope, effect: RuleEffect::Forbid });
     policy.prices = None;
-    same_text("approve-policy-change.v1.txt", &propose_and_render(&mut ledger, Subject::PolicyChange(policy)));
+    same_text(
+        "approve-policy-change.v1.txt",
+        &propose_and_render(&mut ledger, Subject::PolicyChange(policy)),
+    );
 }
 
 #[test]
@@ -132,7 +135,8 @@ fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     let proposal = proposal_id(1);
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
-    let request = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
+    let request =
+        Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.execute(request).unwrap();
     same_text(
         "approve-key-ceremony.v1.txt",
@@ -195,7 +199,10 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
 fn approval_messages_about_users_name_them_and_their_rights() {
     for change in users_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
-        same_text(&name, &propose_and_render(&mut TestLedger::with_officers(), Subject::Users(change)));
+        same_text(
+            &name,
+            &propose_and_render(&mut TestLedger::with_officers(), Subject::Users(change)),
+        );
     }
 }
 
@@ -233,7 +240,8 @@ fn the_approval_messages_about_stuck_payments_name_them() {
     foreign.start_signing(1, ETH_WALLET, 1_000);
     let transaction = txid(9);
     let no_utxos = Vec::new();
-    let foreign_transaction = ForeignTransaction { transaction, utxos: no_utxos, next_nonce: Some(4) };
+    let foreign_transaction =
+        ForeignTransaction { transaction, utxos: no_utxos, next_nonce: Some(4) };
     let excluded = CancelOnChain { transfer, excluded_by: Some(foreign_transaction) }.into();
     same_text("approve-excluded.v1.txt", &propose_and_render(&mut foreign, excluded));
 }
@@ -253,7 +261,10 @@ fn an_approval_message_about_a_discrepancy_shows_both_records() {
 #[test]
 fn the_approval_message_for_a_proof_of_reserves_matches_its_golden_file() {
     let mut ledger = TestLedger::with_officers();
-    same_text("approve-prove-reserves.v1.txt", &propose_and_render(&mut ledger, ProveReserves {}.into()));
+    same_text(
+        "approve-prove-reserves.v1.txt",
+        &propose_and_render(&mut ledger, ProveReserves {}.into()),
+    );
 }
 
 #[test]

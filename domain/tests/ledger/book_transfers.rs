@@ -6,7 +6,7 @@
 
 use crate::{
     commands::seen,
-    forgetting::{wait_until_pruned, pay},
+    forgetting::{pay, wait_until_pruned},
     genesis::*,
     golden::same_text,
     governance::{self, proposal_id},

@@ -77,8 +77,10 @@ fn a_plan_must_be_valid_for_its_protocol() {
         ErrorCode::CeremonyPlan,
     );
     let protocol = Protocol::Pkcs11Secp256k1;
-    ledger
-        .refused(request_key(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
+    ledger.refused(
+        request_key(&ledger, CeremonyPlan { protocol, ..frost_plan() }),
+        ErrorCode::CeremonyPlan,
+    );
 }
 
 #[test]

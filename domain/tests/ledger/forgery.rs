@@ -129,7 +129,8 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
             let decided = decide(before.state(), command.clone(), recorded.time);
             let Ok(events) = decided else { continue };
             let forged = RecordedEntry { command, events, ..recorded.clone() };
-            let read = rechain_and_verify(&before, iter::once(&forged).chain(&history[place + 1..]));
+            let read =
+                rechain_and_verify(&before, iter::once(&forged).chain(&history[place + 1..]));
             assert!(read.is_err(), "another {path} passed: {:?}", forged.command);
         }
         before.extend(recorded).unwrap();

@@ -54,9 +54,10 @@ fn ledger_with_gas_station() -> TestLedger {
         .execute(Command::CreateWallet { wallet: WALLET, network, key: KEY, tier, user: INITIATOR })
         .unwrap();
     tokens::admit(&mut ledger, "board");
-    for (address, path, account) in
-        [(omnibus_address(), AddressPath::OMNIBUS, tokens::GAS), (client_address(), CLIENT_PATH, ETH_ACCOUNT)]
-    {
+    for (address, path, account) in [
+        (omnibus_address(), AddressPath::OMNIBUS, tokens::GAS),
+        (client_address(), CLIENT_PATH, ETH_ACCOUNT),
+    ] {
         let derived = AddressDerived { address, path, account: Some(account) };
         ledger.execute(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
     }
@@ -400,7 +401,11 @@ fn a_deposit_and_its_sweep_can_both_be_reverted() {
     let balances = |ledger: &TestLedger| {
         let [omnibus_address, client_address] =
             [AddressPath::OMNIBUS, CLIENT_PATH].map(|path| at(ledger, path).balance_in(ETH));
-        (omnibus_address.amount.units(), client_address.amount.units(), client_address.missing.units())
+        (
+            omnibus_address.amount.units(),
+            client_address.amount.units(),
+            client_address.missing.units(),
+        )
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -435,7 +440,10 @@ fn utxos_are_consolidated_into_one_change_output() {
     };
     let consolidation = InternalRequested { intent, internal };
     // Consolidation is refused until the policy has a gas station for the network.
-    ledger.refused(Command::RequestInternalTransfer(consolidation.clone()), ErrorCode::InternalTransfer);
+    ledger.refused(
+        Command::RequestInternalTransfer(consolidation.clone()),
+        ErrorCode::InternalTransfer,
+    );
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);

@@ -354,9 +354,9 @@ pub(crate) fn run(steps: Vec<Step>) {
                 let deposit = DepositId::derive(LIGHTNING, txid(n).as_str());
                 ledger.execute(Command::RevertDeposit { deposit }).map(drop)
             }
-            Step::Withdraw(n, amount) => {
-                ledger.execute(request_transfer(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
-            }
+            Step::Withdraw(n, amount) => ledger
+                .execute(request_transfer(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount)))
+                .map(drop),
             Step::RevertWithdrawal => {
                 ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).map(drop)
             }
@@ -375,7 +375,9 @@ fn a_refill_uses_house_funds_and_stays_within_the_max_balance() {
         let refill = request_transfer(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
         ledger.refused(refill, ErrorCode::OwnNode);
     }
-    ledger.execute(request_transfer(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, MAX_BALANCE))).unwrap();
+    ledger
+        .execute(request_transfer(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, MAX_BALANCE)))
+        .unwrap();
     let mut ledger = refilled();
     let refill = |amount| request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);

@@ -382,7 +382,8 @@ fn expiring_attempts_requires_attestations() {
         transfer: transfer(1),
         expired: AttemptsExpired { block: block(9) },
     };
-    let ledger = check_requires_attestations(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
+    let ledger =
+        check_requires_attestations(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
     assert_eq!(transfer_state(&ledger), "failed");
 }
 
@@ -447,9 +448,10 @@ fn a_new_attempt_on_tron_requires_attestations() {
 fn counting_a_wallet_as_reserves_requires_attestations() {
     let mut waiting = waiting_reserve();
     check_removed_observer(waiting.clone());
-    waiting
-        .ledger
-        .refused(propose_confirmation(&waiting.ledger, waiting.fact), ErrorCode::AttestationInvalid);
+    waiting.ledger.refused(
+        propose_confirmation(&waiting.ledger, waiting.fact),
+        ErrorCode::AttestationInvalid,
+    );
     let ledger = check_two_observers(waiting);
     let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());

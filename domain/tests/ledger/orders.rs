@@ -7,7 +7,7 @@
 
 use crate::{
     commands::*,
-    forgetting::{wait_until_pruned, pay},
+    forgetting::{pay, wait_until_pruned},
     genesis::*,
     ledger::*,
     names::*,

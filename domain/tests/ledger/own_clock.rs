@@ -80,7 +80,11 @@ fn requests_that_arrive_together_count_in_one_window() {
     for n in [1, 2] {
         note(&mut late, &ledger, n, now);
     }
-    assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "the first request is within the limit");
+    assert_eq!(
+        refusal(&ledger, 1, Some(now), &late),
+        None,
+        "the first request is within the limit"
+    );
     assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(ErrorCode::SignerClock));
     // The second request is also refused if only the first one was late.
     let mut only_first = LateRequests::default();

@@ -57,7 +57,8 @@ fn a_rollback_requires_the_governance_quorum() {
 
 #[test]
 fn a_certificate_is_valid_for_one_position_in_one_log() {
-    let sign_again = |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
+    let sign_again =
+        |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
     let changes: [&dyn Fn(&mut LogRolledBack); 5] = [
         &|c| c.rollback.number = 0,
         &|c| c.rollback.from.position = Position::new(2).unwrap(),

@@ -247,7 +247,8 @@ fn a_rotation_transfers_output_cannot_be_recorded_as_change() {
     ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
-    let Command::ConfirmTransfer { transfer, confirmed, .. } = confirm_rotation_transfer(1, amount) else {
+    let Command::ConfirmTransfer { transfer, confirmed, .. } = confirm_rotation_transfer(1, amount)
+    else {
         unreachable!()
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
@@ -287,7 +288,8 @@ fn wallets_hold_what_is_owed_at_every_step() {
         let steps = [authorize(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
         // The transfer confirms, is reverted by a reorg, and confirms again.
         let undone = Command::RevertTransfer { transfer: transfer(n) };
-        let ends = [confirm_rotation_transfer(n, amount), undone, confirm_rotation_transfer(n, amount)];
+        let ends =
+            [confirm_rotation_transfer(n, amount), undone, confirm_rotation_transfer(n, amount)];
         for step in steps.into_iter().chain(ends) {
             ledger.execute(step).unwrap();
             balanced(&ledger);

@@ -107,7 +107,8 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
     }
     assert!(!rules.contains(&label("fee-eth")), "a rule that did not apply is not listed");
     let votes = ledger.state.proposals[&transfer_proposal(1)].votes().unwrap();
-    let Subject::Transfer(ProposedTransfer { rules: proposal_rules, .. }) = &votes.opened.subject else {
+    let Subject::Transfer(ProposedTransfer { rules: proposal_rules, .. }) = &votes.opened.subject
+    else {
         panic!()
     };
     assert_eq!(*proposal_rules, rules);
@@ -116,8 +117,10 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
 
 #[test]
 fn a_refusal_is_recorded_with_the_rule_that_refused() {
-    let mut ledger =
-        ledger_with_rules([daily_limit(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
+    let mut ledger = ledger_with_rules([daily_limit(VelocityLimit::Amount {
+        asset: LTC,
+        units: Amount::new(999),
+    })]);
     refused_by(&request_transfer(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.is_empty());
@@ -142,7 +145,11 @@ fn the_amounts_tier_decides_the_quorum() {
     }
     ledger.approve(transfer_proposal(2), &[DAN]);
     assert_eq!(ledger.state.transfers[&transfer(2)].name(), "approved");
-    refused_by(&request_transfer(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts (tiers): ");
+    refused_by(
+        &request_transfer(&mut ledger, 3, 2_001),
+        ErrorCode::AmountTier,
+        "amounts (tiers): ",
+    );
 }
 
 /// Usage is counted in hourly buckets, so a request counts until its whole hour has left the
@@ -323,12 +330,20 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
             })
             .unwrap()
     };
-    refused_by(&request_transfer(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known (allowlist): ");
+    refused_by(
+        &request_transfer(&mut ledger, 1),
+        ErrorCode::DestinationAllowlist,
+        "known (allowlist): ",
+    );
     ledger.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
     refused_by(&request_transfer(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
     ledger.now = in_force.plus_seconds(3_600);
     assert_eq!(request_transfer(&mut ledger, 3).len(), 3);
-    assert_eq!(self::request_transfer(&mut ledger, 4, 1_000).len(), 3, "an existing destination has no cooling-off");
+    assert_eq!(
+        self::request_transfer(&mut ledger, 4, 1_000).len(),
+        3,
+        "an existing destination has no cooling-off"
+    );
 }
 
 /// Builds a current LTC price in US cents, signed by the policy's price source.
@@ -362,7 +377,11 @@ fn a_rule_about_values_refuses_without_a_current_price() {
         Amount::new(1)
     );
     ledger.wait(3_601);
-    refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::AmountTier, "small (tiers): the price");
+    refused_by(
+        &request_transfer(&mut ledger, 3, 1_000),
+        ErrorCode::AmountTier,
+        "small (tiers): the price",
+    );
 }
 
 #[test]

@@ -234,7 +234,10 @@ fn a_screening_refusal_releases_the_hold() {
         }
         record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
         ledger.execute(refuse(1)).unwrap();
-        assert_eq!((ledger.state.transfers[&transfer(1)].name(), locked_amount(&ledger)), ("refused", 0));
+        assert_eq!(
+            (ledger.state.transfers[&transfer(1)].name(), locked_amount(&ledger)),
+            ("refused", 0)
+        );
     }
 }
 
@@ -385,8 +388,9 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
         origin: "https://officers.example".to_owned(),
     };
     let add = |user, key: &ApprovalKey| UserChange::AddKey { user, key: key.clone() };
-    let check_may_propose =
-        |initiator, change| governance.check_may_propose(initiator, &Subject::Users(change)).is_ok();
+    let check_may_propose = |initiator, change| {
+        governance.check_may_propose(initiator, &Subject::Users(change)).is_ok()
+    };
     assert!(check_may_propose(SERVER, add(COM, &passkey)));
     assert!(!check_may_propose(SERVER, add(OLA, &passkey)), "Ola is not a compliance officer");
     assert!(!check_may_propose(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
@@ -405,7 +409,8 @@ fn manual_clearance_needs_two_approvers_other_than_the_initiator() {
     ledger
         .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
         .unwrap();
-    let Command::Propose { proposal, subject, expires_at, .. } = propose_manual_clearance(&ledger, 1, about(1))
+    let Command::Propose { proposal, subject, expires_at, .. } =
+        propose_manual_clearance(&ledger, 1, about(1))
     else {
         unreachable!()
     };

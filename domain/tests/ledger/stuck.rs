@@ -255,7 +255,10 @@ pub(crate) fn attempts_expired() -> TestLedger {
 #[test]
 fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     let ledger = attempts_expired();
-    assert_eq!((status(&ledger, 1), total_and_locked(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
+    assert_eq!(
+        (status(&ledger, 1), total_and_locked(&ledger, ETH_WALLET)),
+        ("failed", (600_000, 0))
+    );
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
     // An unsigned withdrawal needs no quorum to end this way.
@@ -397,7 +400,11 @@ fn a_fee_bump_reduces_the_payout_if_the_fee_is_subtracted() {
         ledger.refused(cpfp, ErrorCode::AttemptState);
         ledger.refused(propose(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
-        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
+        assert_eq!(
+            total_and_locked(&ledger, wallet),
+            (1_800_000, 2_500),
+            "all of it is held already"
+        );
         ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
@@ -533,7 +540,11 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(undo(1)).unwrap();
         assert_eq!(status(&ledger, 1), "broadcast");
-        assert_eq!(total_and_locked(&ledger, wallet), (1_800_000, 1_450), "the funds are locked again");
+        assert_eq!(
+            total_and_locked(&ledger, wallet),
+            (1_800_000, 1_450),
+            "the funds are locked again"
+        );
         if wallet == LTC_WALLET {
             assert_eq!(ledger.state.wallets[&wallet], before, "there is no change to spend");
         }
@@ -614,7 +625,11 @@ fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
     for (attempt, fee) in [(1, 500), (2, 600)] {
         ledger.execute(confirm_attempt(1, attempt, None, fee, Vec::new())).unwrap();
         ledger.execute(undo(1)).unwrap();
-        assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000, 1_500), "after attempt {attempt}");
+        assert_eq!(
+            total_and_locked(&ledger, ETH_WALLET),
+            (1_800_000, 1_500),
+            "after attempt {attempt}"
+        );
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
     }
 }

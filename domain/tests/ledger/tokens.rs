@@ -335,7 +335,8 @@ fn a_max_fee_approval_message_names_the_token_and_the_fee_account() {
 fn a_wallet_holds_what_is_owed_in_each_asset() {
     let mut ledger = sent();
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
-    let owed = total_and_locked(&ledger, token_account()).0 + total_and_locked(&ledger, ETH_ACCOUNT).0;
+    let owed =
+        total_and_locked(&ledger, token_account()).0 + total_and_locked(&ledger, ETH_ACCOUNT).0;
     assert_eq!(
         ledger.debit_balance(LedgerAccount::Custody(ETH_WALLET)),
         i128::try_from(owed).unwrap()

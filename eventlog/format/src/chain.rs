@@ -71,7 +71,7 @@ pub enum ChainError {
     Swapped { expected: Position, actual: Position },
     /// The entry's `prev` is not the leaf hash of the preceding entry.
     #[error(
-    "entry {position} links to a previous entry with leaf {actual}, but that entry has leaf \
+        "entry {position} links to a previous entry with leaf {actual}, but that entry has leaf \
     {expected}: one of them was changed or replaced"
     )]
     PrevMismatch { position: Position, expected: Digest, actual: Digest },
@@ -79,7 +79,9 @@ pub enum ChainError {
     #[error("the payload of entry {position} is malformed: {source}")]
     Payload { position: Position, source: PayloadError },
     /// The payload's Merkle root differs from the entry's `payload_root`.
-    #[error("the payload of entry {position} has root {actual}, but the entry commits to {expected}")]
+    #[error(
+        "the payload of entry {position} has root {actual}, but the entry commits to {expected}"
+    )]
     PayloadMismatch { position: Position, expected: Digest, actual: Digest },
     /// The entry's timestamp is earlier than its predecessor's.
     #[error("entry {position} is dated {actual}, earlier than the previous entry ({previous})")]

@@ -56,7 +56,7 @@ pub enum NoteError {
     Control,
     /// The blank line, the signatures or the final newline is missing.
     #[error(
-    "a note must consist of a text, an empty line and at least one signature line, each \
+        "a note must consist of a text, an empty line and at least one signature line, each \
     ending in a newline"
     )]
     Shape,

@@ -71,7 +71,7 @@ pub enum ReceiptError {
     Header,
     /// The `extra` line is malformed, or the entry or payload is too long or contains a newline.
     #[error(
-    "the second line of a receipt must be 'extra' and the base64 of an entry and its payload, \
+        "the second line of a receipt must be 'extra' and the base64 of an entry and its payload, \
     or of an entry, one payload element and its path to 'payload_root'"
     )]
     Extra,
@@ -79,10 +79,12 @@ pub enum ReceiptError {
     #[error("the third line of a receipt must be 'index' and a decimal")]
     Index,
     /// The inclusion proof has a malformed hash, or too many hashes.
-    #[error("line {line} of the inclusion proof is not 32 bytes in base64, or the proof is too long")]
+    #[error(
+        "line {line} of the inclusion proof is not 32 bytes in base64, or the proof is too long"
+    )]
     Path {
-    /// The line number within the proof, starting at 1.
-    line: usize,
+        /// The line number within the proof, starting at 1.
+        line: usize,
     },
     /// The blank line after the inclusion proof is missing.
     #[error("an empty line must separate the inclusion proof from the checkpoint")]

@@ -41,8 +41,8 @@ pub enum RequestError {
     /// A line of the consistency proof is not a base64-encoded hash.
     #[error("line {line} of the consistency proof is not 32 bytes in base64")]
     Proof {
-    /// The line number within the proof, starting at 1.
-    line: usize,
+        /// The line number within the proof, starting at 1.
+        line: usize,
     },
     /// The consistency proof has too many hashes.
     #[error("a consistency proof may have at most {MAX_PROOF_HASHES} lines")]

@@ -158,7 +158,11 @@ fn a_receipt_can_show_the_command_or_one_event_alone() {
         let checked = receipt.verify(&policy()).unwrap();
         assert_eq!((checked.position().get(), checked.is_whole()), (3, false));
         assert_eq!(checked.elements(), std::slice::from_ref(element));
-        assert_eq!(receipt.showing_only(0), None, "a single-element receipt omits the other elements");
+        assert_eq!(
+            receipt.showing_only(0),
+            None,
+            "a single-element receipt omits the other elements"
+        );
     }
     assert_eq!(whole.showing_only(5), None);
 }

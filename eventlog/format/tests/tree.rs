@@ -190,7 +190,12 @@ fn build_both_trees(count: u64) -> (Rows, TlogHashes) {
 
 /// Asserts that both implementations agree on the root at `size` and, for each `n <= size` in
 /// `others`, on the inclusion proof of leaf `n - 1` and the consistency proof from `n`.
-fn assert_same_proofs(rows: &Rows, stored: &TlogHashes, size: u64, others: impl Iterator<Item = u64>) {
+fn assert_same_proofs(
+    rows: &Rows,
+    stored: &TlogHashes,
+    size: u64,
+    others: impl Iterator<Item = u64>,
+) {
     assert_eq!(rows.root(size), Digest(tlog::tree_hash(size, stored).unwrap().0));
     for other in others {
         let proof = from_tlog_hashes(tlog::prove_record(size, other - 1, stored).unwrap());

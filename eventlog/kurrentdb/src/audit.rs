@@ -6,7 +6,8 @@
 
 use strongroom_eventlog::{Head, Position, leaf_hash};
 use strongroom_store::{
-    BoxFuture, OpenError, StoreOptions, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
+    BoxFuture, OpenError, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
+    StoreOptions,
 };
 
 use super::connect;

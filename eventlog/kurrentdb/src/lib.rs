@@ -48,7 +48,7 @@ use std::sync::{Arc, RwLock};
 
 use strongroom_store::backend::{AppendQueue, Sequencer, SplitLog, Tip};
 use strongroom_store::{
-    Append, AppendError, AppendLog, Appended, BoxFuture, OpenError, StoreOptions, Password, ReadLog,
+    Append, AppendError, AppendLog, Appended, BoxFuture, OpenError, Password, ReadLog, StoreOptions,
 };
 
 use address::Address;

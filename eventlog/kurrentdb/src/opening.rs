@@ -4,7 +4,7 @@
 //! A stream whose metadata lets KurrentDB delete events is rejected. An *outcome* is the stored
 //! response to a request with an idempotency key, which is replayed on a retry.
 
-use strongroom_eventlog::{HashChain, ChainError, Position};
+use strongroom_eventlog::{ChainError, HashChain, Position};
 use strongroom_store::{ReadError, backend::Tree};
 
 use super::connection::{Connection, ReadFailure};

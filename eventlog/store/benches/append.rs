@@ -96,7 +96,8 @@ impl Comparison {
         let commits = log.commits() - commits;
         let records = runtime.block_on(read_after(log, from));
         let rows = u64::try_from(records.len()).unwrap();
-        let same_batches = self.same_batches.insert(&records, usize::try_from(rows.div_ceil(commits)).unwrap());
+        let same_batches =
+            self.same_batches.insert(&records, usize::try_from(rows.div_ceil(commits)).unwrap());
         let full = self.full.insert(&records, writers);
         totals.same_batches.push(same_batches.div_duration_f64(ours) * 100.0);
         totals.full.push(full.div_duration_f64(ours) * 100.0);
@@ -166,7 +167,8 @@ fn main() {
         (0..rounds).for_each(|_| comparison.round(&runtime, writers, ROUND, &mut totals));
         totals.latencies.sort_unstable();
         let percentile = |percent: usize| {
-            totals.latencies
+            totals
+                .latencies
                 .get(totals.latencies.len() * percent / 100)
                 .map_or(0.0, |time| time.as_secs_f64() * 1000.0)
         };

@@ -166,7 +166,8 @@ fn main() {
         });
         totals.latencies.sort_unstable();
         let percentile = |percent: usize| {
-            totals.latencies
+            totals
+                .latencies
                 .get(totals.latencies.len() * percent / 100)
                 .map_or(0.0, |time| time.as_secs_f64() * 1000.0)
         };

@@ -40,9 +40,7 @@ pub enum LogLocation {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LocationError {
     /// The string, or the path after `sqlite:`, is empty.
-    #[error(
-        "the log location is empty: use a path, sqlite:PATH, postgres://… or kurrentdb://…"
-    )]
+    #[error("the log location is empty: use a path, sqlite:PATH, postgres://… or kurrentdb://…")]
     Empty,
     /// No backend handles the URL's scheme.
     #[error(

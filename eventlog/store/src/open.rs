@@ -11,8 +11,8 @@ pub enum OpenError {
     /// Another process has this log open for writing.
     #[error("another process has this log open for writing: it holds the lock on {path}")]
     Locked {
-    /// The lock file for SQLite, or a description of the database for a database server.
-    path: PathBuf,
+        /// The lock file for SQLite, or a description of the database for a database server.
+        path: PathBuf,
     },
     /// This binary links a SQLite version that can corrupt a log.
     #[error("this binary uses SQLite {actual}, but needs at least {least}")]
@@ -28,10 +28,10 @@ pub enum OpenError {
     /// The log's storage format is not the one that this binary supports.
     #[error("this log has format {actual}, expected format {expected}")]
     Format {
-    /// The format version recorded in the log.
-    actual: i32,
-    /// The supported format version.
-    expected: i32,
+        /// The format version recorded in the log.
+        actual: i32,
+        /// The supported format version.
+        expected: i32,
     },
     /// Retrying won't help: an operator must fix the log's location, its options or the database's
     /// settings.

@@ -114,7 +114,10 @@ impl RawPage {
             continuity.follow(&record)?;
             page.push(record);
         }
-        if !self.hit_byte_limit && page.len() < limit.min(PAGE_LIMIT) && continuity.next() <= durable {
+        if !self.hit_byte_limit
+            && page.len() < limit.min(PAGE_LIMIT)
+            && continuity.next() <= durable
+        {
             let reason = format!("the entry is missing, but the head is at {durable}");
             return Err(ReadError::corrupt(continuity.next(), reason));
         }

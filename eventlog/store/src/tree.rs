@@ -122,26 +122,26 @@ impl LeafTile {
 pub enum TileSource {
     /// A prefix of a stored leaf tile.
     LeafTile {
-    /// The tile's number.
-    index: u64,
-    /// How many of its hashes to return.
-    width: usize,
+        /// The tile's number.
+        index: u64,
+        /// How many of its hashes to return.
+        width: usize,
     },
     /// The incomplete last leaf tile, whose leaves must be hashed from their entries.
     Entries {
-    /// The position of the first entry.
-    first: Position,
-    /// The number of entries.
-    width: usize,
+        /// The position of the first entry.
+        first: Position,
+        /// The number of entries.
+        width: usize,
     },
     /// Consecutive stored subtree roots.
     Subtrees {
-    /// The level of the subtrees, at least 1.
-    level: u8,
-    /// The index of the first subtree.
-    first: u64,
-    /// The number of subtrees.
-    width: usize,
+        /// The level of the subtrees, at least 1.
+        level: u8,
+        /// The index of the first subtree.
+        first: u64,
+        /// The number of subtrees.
+        width: usize,
     },
 }
 

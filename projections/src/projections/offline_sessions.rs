@@ -46,9 +46,13 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
         ),
     ],
     apply: |rows, happened| {
-        let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = happened.event else { return Ok(()) };
+        let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = happened.event
+        else {
+            return Ok(());
+        };
         let previous_offline_session = rows.newest("signer", &completed_session.signer)?;
-        let previous_seal = previous_offline_session.map(|offline_session| offline_session.get("seal").clone());
+        let previous_seal =
+            previous_offline_session.map(|offline_session| offline_session.get("seal").clone());
         rows.insert(json!({
             "signer": completed_session.signer, "number": completed_session.number, "completed_at": completed_session.at,
             "recorded_at": happened.time, "custodians": completed_session.custodians,

@@ -90,7 +90,14 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     let dir = LogDir::new(&ledger).await;
     let explain = |n: u8| run(&["explain", &transfer(n).to_string(), dir.log.to_str().unwrap()]);
     for (n, parts) in [
-        (1, ["State: **refused**", "rule allowlist (allowlist): FORBIDS IT", "no approval was requested"]),
+        (
+            1,
+            [
+                "State: **refused**",
+                "rule allowlist (allowlist): FORBIDS IT",
+                "no approval was requested",
+            ],
+        ),
         (2, ["State: **rejected**", "> REJECT the following.", "is available again"]),
         (3, ["State: **expired**", "time to vote ran out", "is available again"]),
         (4, ["State: **failed**", "no fee would do", "approvals can't be used any more"]),

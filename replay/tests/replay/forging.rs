@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
     ids::{ETH, LTC, transfer_proposal},
     scenario::{self, complete_withdrawal},
     signing::{
-        ETH_SEED, HIGHEST_COST, EXTERNAL_SEED, signed_tx, signed_tx_with_nonce, unsigned_tx,
+        ETH_SEED, EXTERNAL_SEED, HIGHEST_COST, signed_tx, signed_tx_with_nonce, unsigned_tx,
     },
 };
 use strongroom_domain::{

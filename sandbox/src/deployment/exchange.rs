@@ -165,7 +165,9 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     keep_users_to_the_list(&mut policy, networks);
     let destinations = policy["destinations"].as_array_mut().expect("a list");
     destinations.extend(
-        networks.map(|network| json!({ "network": network, "address": "any", "label": WILDCARD_LABEL })),
+        networks.map(
+            |network| json!({ "network": network, "address": "any", "label": WILDCARD_LABEL }),
+        ),
     );
 
     let auto_approvers = json!([{ "approvals": 2, "group": "auto-approvers" }]);

@@ -175,7 +175,9 @@ impl Cases<'_> {
         if let CaseEvent::Assigned(users) = &event {
             let Some((_, first_record, _)) = case.entries.first().filter(|_| !users.is_empty())
             else {
-                return Err(StoreError::Refused("at least one user must be assigned to the case".to_owned()));
+                return Err(StoreError::Refused(
+                    "at least one user must be assigned to the case".to_owned(),
+                ));
             };
             // The case is listed for new users before they are assigned. After a crash in between, those who were
             // assigned before still see it. In the other order, perhaps no user would.

@@ -62,7 +62,8 @@ impl CustodyClient {
         if let ScreeningSubject::Transfer(id) = &about
             && !self.read(|state| state.transfers.get(id).is_some_and(is_open))
         {
-            let reason = "its transaction is signed already, or it is over: it can no longer be stopped";
+            let reason =
+                "its transaction is signed already, or it is over: it can no longer be stopped";
             return Err(StepError::Failed(reason.to_owned()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {

@@ -117,7 +117,8 @@ impl NameIndex {
         let mut similar = BTreeSet::new();
         for list in &need {
             let sha256 = self.log.read(|state| Some(state.lists.known().get(list)?.sha256));
-            let unread = || StoreError::Unavailable(format!("the list {list} hasn't been read yet"));
+            let unread =
+                || StoreError::Unavailable(format!("the list {list} hasn't been read yet"));
             let sha256 = sha256.ok_or_else(unread)?;
             similar.extend(matches(list, &*self.names(list, sha256)?, person, names_at));
             newest_files.insert(sha256);

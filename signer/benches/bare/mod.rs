@@ -114,7 +114,8 @@ pub(super) fn sign(
     let mut kept = Vec::new();
     let mut private_messages = Vec::new();
     for (party, data) in signers.iter().zip(&data) {
-        let (unique, keep, sent) = party.sign_phase1(data).map_err(|abort| abort_message(&abort))?;
+        let (unique, keep, sent) =
+            party.sign_phase1(data).map_err(|abort| abort_message(&abort))?;
         kept.push((unique, keep));
         private_messages.extend(sent);
     }

@@ -54,7 +54,8 @@ impl Parties {
         let mut packages = BTreeMap::new();
         let mut public = None;
         for (id, secret) in &second {
-            let made = dkg::part3(secret, &others(&broadcasts, *id), &addressed_to(&dealt, *id)).unwrap();
+            let made =
+                dkg::part3(secret, &others(&broadcasts, *id), &addressed_to(&dealt, *id)).unwrap();
             packages.insert(*id, made.0);
             public = Some(made.1);
         }

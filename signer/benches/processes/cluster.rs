@@ -93,7 +93,9 @@ impl Cluster {
                     link.send(&body);
                     responses.push((signer, None));
                 }
-                Peer::InProcess(in_process) => responses.push((signer, Some(in_process.respond(&body)))),
+                Peer::InProcess(in_process) => {
+                    responses.push((signer, Some(in_process.respond(&body))))
+                }
             }
         }
         let response = |(signer, response): (usize, Option<Vec<u8>>)| {

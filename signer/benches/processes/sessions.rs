@@ -141,16 +141,21 @@ impl Cluster {
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
         let signers = wallet.signers.clone();
-        let signer_indexes: Vec<usize> = signers.iter().map(|signer| self.signer_index(*signer)).collect();
+        let signer_indexes: Vec<usize> =
+            signers.iter().map(|signer| self.signer_index(*signer)).collect();
         let mut previous_broadcasts = Vec::<SignerBroadcast>::new();
         let mut previous_private_messages = Vec::<PrivateMessage>::new();
         let mut broadcasts = Vec::new();
         for round in 1..=signing_rounds(active.plan.protocol).unwrap() {
             let request = |signer_index: &usize| {
-                let private_messages = self.private_messages_to(*signer_index, &previous_private_messages);
+                let private_messages =
+                    self.private_messages_to(*signer_index, &previous_private_messages);
                 let session = session.clone();
                 let broadcasts = previous_broadcasts.clone();
-                (*signer_index, SignerRequest::Step { work, session, round, broadcasts, private_messages })
+                (
+                    *signer_index,
+                    SignerRequest::Step { work, session, round, broadcasts, private_messages },
+                )
             };
             let requests = signer_indexes.iter().map(request).collect();
             let mut round_broadcasts = Vec::new();

@@ -189,7 +189,7 @@ fn name_id(parts: &[&[u8]]) -> [u8; 8] {
 
 impl From<HsmError> for WrapError {
     fn from(error: HsmError) -> Self {
-        use HsmError::{KeyUnfit, SealedWithOtherKey, DecryptionFailed};
+        use HsmError::{DecryptionFailed, KeyUnfit, SealedWithOtherKey};
         if matches!(error, DecryptionFailed { .. } | SealedWithOtherKey { .. } | KeyUnfit { .. }) {
             return Self::Refused(error.to_string());
         }

@@ -69,7 +69,8 @@ fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
     let host_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
     screen.print_line(&format!("Write down the host's part first:\n{}", host_part.expose()))?;
     loop {
-        let line = screen.prompt(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
+        let line =
+            screen.prompt(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
         // Allocate up front, because reallocating would leave a copy in memory.
         let mut both_parts = Zeroizing::new(String::with_capacity(2 * ENTROPY_BYTES + line.len()));
         both_parts.push_str(host_part.expose());

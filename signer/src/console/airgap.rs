@@ -118,7 +118,9 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
     let successors = new_custodians(&arguments.custodians, screen)?;
     hand_over(&arguments.data, &passphrase, &successors)?;
     screen.print_line("From now on only these custodians can unlock this signer.")?;
-    screen.print_line("Destroy older copies of its disk, because those before can still unlock them.")?;
+    screen.print_line(
+        "Destroy older copies of its disk, because those before can still unlock them.",
+    )?;
     Ok(())
 }
 

@@ -80,9 +80,9 @@ impl StartingShare {
             CeremonyInput::Restored { .. } => {
                 Err(RoundError::Invalid("the plan doesn't restore this participant's scalar"))
             }
-            CeremonyInput::Joining { .. } => {
-                Err(RoundError::Invalid("the plan doesn't have helpers repair this participant's share"))
-            }
+            CeremonyInput::Joining { .. } => Err(RoundError::Invalid(
+                "the plan doesn't have helpers repair this participant's share",
+            )),
         }
     }
 

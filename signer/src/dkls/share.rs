@@ -59,7 +59,8 @@ impl DklsShare {
         let child = GroupKey::from_bytes(&self.public.key()).and_then(|key| key.child(path));
         let child = child.map_err(|error| RoundError::Corrupt(error.to_string()))?;
         let offset: Option<Scalar> = Scalar::from_repr(child.offset().into()).into();
-        let offset = offset.ok_or_else(|| RoundError::Failed("invalid child key offset".to_owned()))?;
+        let offset =
+            offset.ok_or_else(|| RoundError::Failed("invalid child key offset".to_owned()))?;
         party.poly_point += offset;
         party.derivation_data.poly_point = party.poly_point;
         let point = ProjectivePoint::from(party.pk) + ProjectivePoint::GENERATOR * offset;

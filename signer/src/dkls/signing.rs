@@ -82,10 +82,9 @@ impl Signing {
         let mut inputs = Vec::with_capacity(payloads.len());
         for (number, SigningPayload { message, path }) in payloads.iter().enumerate() {
             let party = share.party_at(*path)?;
-            let message_hash: [u8; 32] = message
-                .as_slice()
-                .try_into()
-                .map_err(|_length| RoundError::Invalid("an ECDSA payload must be a 32-byte hash"))?;
+            let message_hash: [u8; 32] = message.as_slice().try_into().map_err(|_length| {
+                RoundError::Invalid("an ECDSA payload must be a 32-byte hash")
+            })?;
             // Each input gets its own ID, so that messages for one input are invalid for another.
             let number = u64::try_from(number).unwrap_or(u64::MAX).to_be_bytes();
             let sign_id = Sha256::new_with_prefix(DOMAIN)
@@ -132,8 +131,9 @@ impl Signing {
             // An honest sender may have taken different inputs or participant numbers from a log
             // that was since rolled back. No secret has been used yet, so no ban is needed.
             if messages.len() != by_input.len() || !messages.iter().all(addressed) {
-                let reason =
-                    format!("participant {sender} is signing different inputs or with different signers");
+                let reason = format!(
+                    "participant {sender} is signing different inputs or with different signers"
+                );
                 return Err(RoundError::Failed(reason));
             }
             for (input, message) in by_input.iter_mut().zip(messages) {

@@ -224,7 +224,8 @@ impl<C: Suite> FrostShare<C> {
         }
         let id = *own.identifier();
         let verifying_share = public.verifying_shares().get(&id).copied();
-        let verifying_share = verifying_share.ok_or_else(|| corrupt("it has no verifying share"))?;
+        let verifying_share =
+            verifying_share.ok_or_else(|| corrupt("it has no verifying share"))?;
         let key = *public.verifying_key();
         let threshold = *own.min_signers();
         Ok(C::tweak_share(KeyPackage::new(id, signing_share, verifying_share, key, threshold)))

@@ -172,7 +172,11 @@ fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
                 let added = Change::refresh(1..=count).joining(count + 1, threshold);
                 let after = changed(protocol, threshold, &after, &added);
                 check_same_key(&before, &after);
-                assert_signs(protocol, &after, &(count - threshold + 2..=count + 1).collect::<Vec<_>>());
+                assert_signs(
+                    protocol,
+                    &after,
+                    &(count - threshold + 2..=count + 1).collect::<Vec<_>>(),
+                );
             }
         }
     }
@@ -216,9 +220,16 @@ fn assert_cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) 
     let of_new = fresh.iter().map(|participant| stolen(new, *participant));
     let packages: Vec<_> = of_old.chain(of_new).collect();
     let publics = [old, new].map(|shares| shares.values().next().unwrap());
-    assert_ne!(reconstructed_public_key(&packages), publics[0].public_key(), "{mixed:?} and {fresh:?}");
+    assert_ne!(
+        reconstructed_public_key(&packages),
+        publics[0].public_key(),
+        "{mixed:?} and {fresh:?}"
+    );
     for public in publics {
-        assert!(!signs_with_bare_library(&packages, &public.public_key_package()), "{mixed:?} and {fresh:?}");
+        assert!(
+            !signs_with_bare_library(&packages, &public.public_key_package()),
+            "{mixed:?} and {fresh:?}"
+        );
     }
 }
 
@@ -263,14 +274,23 @@ fn an_old_share_is_useless_with_new_ones() {
             (1..=threshold).map(|participant| stolen(&after, participant)).collect();
         assert_eq!(reconstructed_public_key(&enough), before[&1].public_key());
         let public = after[&1].public_key_package();
-        assert!(signs_with_bare_library(&enough, &public), "the attack must work with enough current shares");
+        assert!(
+            signs_with_bare_library(&enough, &public),
+            "the attack must work with enough current shares"
+        );
     }
 }
 
 /// Flips a bit in byte `at` (clamped to the last byte) of `sender`'s message in `round`, and
 /// returns the participants that get blamed. `to` is the private message's receiver, or `None` for
 /// the broadcast.
-fn blamed_after_flip(plan: &Change, round: usize, sender: u16, to: Option<u16>, at: usize) -> BTreeSet<u16> {
+fn blamed_after_flip(
+    plan: &Change,
+    round: usize,
+    sender: u16,
+    to: Option<u16>,
+    at: usize,
+) -> BTreeSet<u16> {
     let before = successes(generate(&TAPROOT, 2, 3, honest));
     let flip = |bytes: &mut Vec<u8>| {
         let at = at.min(bytes.len() - 1);

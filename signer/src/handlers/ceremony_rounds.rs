@@ -348,7 +348,8 @@ impl Signer {
 pub(super) fn threshold_protocol(
     protocol: Protocol,
 ) -> Result<&'static dyn ThresholdProtocol, Refusal> {
-    let reason = || format!("this signer doesn't support the threshold protocol {}", protocol.name());
+    let reason =
+        || format!("this signer doesn't support the threshold protocol {}", protocol.name());
     threshold::protocol(protocol).ok_or_else(|| Refusal::new(ErrorCode::SignerProtocol, reason()))
 }
 

@@ -141,7 +141,9 @@ impl Signer {
             Some(participant) => {
                 Ok(OwnChange { log, active: active.clone(), change: change.clone(), participant })
             }
-            None => refuse(ErrorCode::SignerNotInSet, "this signer is not a participant of that change"),
+            None => {
+                refuse(ErrorCode::SignerNotInSet, "this signer is not a participant of that change")
+            }
         }
     }
 

@@ -115,8 +115,7 @@ impl Signer {
         let mut requests = VecDeque::from(requests);
         let mut responses = Vec::new();
         while let Some(request) = requests.pop_front() {
-            let response =
-                self.handle_with_custodians(&request, &attendees.custodians, screen)?;
+            let response = self.handle_with_custodians(&request, &attendees.custodians, screen)?;
             let Some(response) = response else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
                 (&request, &response)
@@ -169,8 +168,10 @@ impl Signer {
         // date. No session can complete with such a date, because the cosignatures wouldn't be
         // recent.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
-            let reason =
-                format!("the clock reads {now}, but the last offline session was later, at {}", before.at);
+            let reason = format!(
+                "the clock reads {now}, but the last offline session was later, at {}",
+                before.at
+            );
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
@@ -234,7 +235,11 @@ impl Signer {
             }
         }
         let response = self.handle_request(request.clone());
-        screen.print_line(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
+        screen.print_line(&format!(
+            "{}: {}",
+            describe_request(request),
+            describe_response(&response)
+        ))?;
         // Omit transient failures, so that the request can be retried right away, for example once
         // the HSM is connected.
         Ok(Some(response)

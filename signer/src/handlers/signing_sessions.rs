@@ -111,7 +111,12 @@ impl Sessions {
     }
 
     /// Removes and returns the session that awaits `round`, so that its nonces can't be used twice.
-    fn take(&mut self, work: SessionPurpose, session: &Bytes, round: u16) -> Option<PendingSession> {
+    fn take(
+        &mut self,
+        work: SessionPurpose,
+        session: &Bytes,
+        round: u16,
+    ) -> Option<PendingSession> {
         self.by_target.get_mut(&target(work))?.waiting.take_if(|waiting| {
             waiting.session == *session
                 && waiting.work == work
@@ -314,7 +319,8 @@ impl Signer {
                 return Err(error);
             }
         };
-        let PendingSession { session, work, checked, active, signers, round: current, .. } = waiting;
+        let PendingSession { session, work, checked, active, signers, round: current, .. } =
+            waiting;
         let context = context(work, &session, &active);
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         // This consumes the nonces, so an error ends the session.
@@ -331,7 +337,8 @@ impl Signer {
                 let private_messages =
                     self.encrypt_messages(&context, messages.round, &private_messages)?;
                 let sent = messages.round;
-                let next = PendingSession { session, work, sent, checked, active, signers, round: next };
+                let next =
+                    PendingSession { session, work, sent, checked, active, signers, round: next };
                 self.sessions().put_back(next);
                 Ok(SignerResponse::Stepped { message: Bytes(broadcast), private_messages })
             }

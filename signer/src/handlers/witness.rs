@@ -56,8 +56,10 @@ impl Signer {
         require_own_tree(&follower, accepted.head())?;
         let name = governance.witness_name(self.id);
         drop(follower);
-        let key =
-            self.identity.witness(KeyName::new(&name).map_err(invalid_governance_key)?).map_err(invalid_governance_key)?;
+        let key = self
+            .identity
+            .witness(KeyName::new(&name).map_err(invalid_governance_key)?)
+            .map_err(invalid_governance_key)?;
         let TreeHead { size, root } = accepted.head();
         let cosigned = CosignedTree { origin, size, root };
         self.signing_history.cosign(&mut last_cosigned, cosigned, head)?;
@@ -75,7 +77,8 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
-        let policy = current_governance(&follower)?.majority_policy().map_err(invalid_governance_key)?;
+        let policy =
+            current_governance(&follower)?.majority_policy().map_err(invalid_governance_key)?;
         let witnessed = policy
             .witnessed_checkpoint(&note)
             .map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?;

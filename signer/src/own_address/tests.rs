@@ -94,7 +94,8 @@ fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
     let by_path = verify_address(&active_wallet, &key, &AddressQuery::At(path(7))).unwrap();
     assert_eq!(by_path.address, address(KEY, 7));
     assert_eq!(by_path.path, format!("m/0/7 of key {}", key.plan.key));
-    let by_text = verify_address(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
+    let by_text =
+        verify_address(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
     assert_eq!(by_path, by_text);
     // QR codes carry bech32 addresses in uppercase.
     let scanned = address(KEY, 7).as_str().to_uppercase().parse().unwrap();
@@ -118,14 +119,16 @@ fn a_forged_address_in_the_log_is_refused_with_a_warning() {
     }
     // Swap two addresses. Both belong to the key, but neither is at the path that the log claims.
     let swapped = self::active_wallet(&[(0, address(KEY, 7)), (7, address(KEY, 0))]);
-    let refusal = verify_address(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
+    let refusal =
+        verify_address(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::Forged { .. }));
 }
 
 #[test]
 fn a_log_with_another_key_is_refused() {
     let active_wallet = active_wallet(&[(0, address(OTHER, 0))]);
-    let refusal = verify_address(&active_wallet, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
+    let refusal =
+        verify_address(&active_wallet, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::OtherKey { .. }));
 }
 

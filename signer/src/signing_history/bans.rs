@@ -39,11 +39,7 @@ impl SigningHistory {
     ) -> Result<(), Refusal> {
         let index = self.lock();
         let is_banned = |participant: &&SignerId| {
-            index.banned.contains(&BannedParticipant {
-                key,
-                epoch,
-                participant: **participant,
-            })
+            index.banned.contains(&BannedParticipant { key, epoch, participant: **participant })
         };
         match participants.into_iter().find(is_banned) {
             None => Ok(()),

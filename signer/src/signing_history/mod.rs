@@ -260,16 +260,12 @@ impl SigningHistory {
         let index = Mutex::new(index);
         let cosigned = Mutex::new(cosigned);
         let written_signed_head = signed_head.as_ref().map(|signed| signed.head);
-        let reading =
-            Mutex::new(HeadMetadata { signed_head, written_signed_head, ..HeadMetadata::default() });
-        Ok(Self {
-            journal: opened.journal,
-            index,
-            cosigned,
-            rolled_back,
-            known_arrivals,
-            reading,
-        })
+        let reading = Mutex::new(HeadMetadata {
+            signed_head,
+            written_signed_head,
+            ..HeadMetadata::default()
+        });
+        Ok(Self { journal: opened.journal, index, cosigned, rolled_back, known_arrivals, reading })
     }
 
     /// Compacts the journal if at least `min_unneeded` of its records are obsolete.
@@ -299,11 +295,7 @@ impl SigningHistory {
             .chain(index.banned.iter().copied().map(JournalRecord::Banned))
             .chain(index.abstained.iter().copied().map(JournalRecord::Abstained))
             .chain(
-                index
-                    .offline_sessions
-                    .iter()
-                    .cloned()
-                    .map(JournalRecord::OfflineSessionCompleted),
+                index.offline_sessions.iter().cloned().map(JournalRecord::OfflineSessionCompleted),
             )
             .chain(maybe_signed.map(JournalRecord::MaybeSigned))
             .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
@@ -439,8 +431,7 @@ impl SigningHistory {
             }
         }
         // Don't write an attempt twice, so that repeated requests can't fill the disk.
-        let durable =
-            is_acknowledged && index.find(&maybe_signed).is_some_and(|kept| kept.durable);
+        let durable = is_acknowledged && index.find(&maybe_signed).is_some_and(|kept| kept.durable);
         index.keep(maybe_signed.clone(), false);
         Ok(PendingSigning { maybe_signed, head, durable })
     }

@@ -117,15 +117,15 @@ pub enum CeremonyInput<'a> {
     Share(&'a Secret),
     /// No share yet. The plan's helpers compute one for it.
     Joining {
-    /// The key's current public key package.
-    public_key_package: &'a [u8],
+        /// The key's current public key package.
+        public_key_package: &'a [u8],
     },
     /// Only the secret scalar of its share, restored from a backup.
     Restored {
-    /// The key's current public key package.
-    public_key_package: &'a [u8],
-    /// The restored scalar, as returned by [`KeyShare::signing_share`].
-    signing_share: &'a Secret,
+        /// The key's current public key package.
+        public_key_package: &'a [u8],
+        /// The restored scalar, as returned by [`KeyShare::signing_share`].
+        signing_share: &'a Secret,
     },
 }
 

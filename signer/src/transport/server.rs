@@ -95,7 +95,8 @@ impl Server {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         let socket = TcpStream::from(OwnedFd::from(listener.try_clone()?));
-        let shutdown_handle = ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
+        let shutdown_handle =
+            ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
         Ok(Self { listener, tls, servers, limits, shutdown_handle, sockets: Mutex::default() })
     }
 

@@ -221,11 +221,19 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
         |words: &[&str]| home.command(words).env("SOFTHSM2_CONF", &configuration).output().unwrap();
     let init = ["setup", "s", "--config", settings];
     let early = run(&init);
-    assert!(!early.status.success(), "the signer must not create the key itself: {}", output_text(&early));
+    assert!(
+        !early.status.success(),
+        "the signer must not create the key itself: {}",
+        output_text(&early)
+    );
     let made = run(&["wrapping-key", "--config", settings]);
     assert!(made.status.success(), "{}", output_text(&made));
     let again = run(&["wrapping-key", "--config", settings]);
-    assert!(!again.status.success(), "there can be only one key with this label: {}", output_text(&again));
+    assert!(
+        !again.status.success(),
+        "there can be only one key with this label: {}",
+        output_text(&again)
+    );
     let made = run(&init);
     assert!(
         made.status.success(),
@@ -277,12 +285,19 @@ fn a_reseal_can_be_killed_at_any_time() {
         child.wait().unwrap();
     }
     assert!(output_text(&home.run_ok(&words)).contains("encrypted 2 files"));
-    assert!(output_text(&home.run_ok(&words)).contains("encrypted 2 files"), "reseal must be idempotent");
+    assert!(
+        output_text(&home.run_ok(&words)).contains("encrypted 2 files"),
+        "reseal must be idempotent"
+    );
     let running = home.serve(Path::new(new));
     home.wait_until("listening", || home.listens());
 
     let concurrent = home.command(&words).output().unwrap();
-    assert!(!concurrent.status.success(), "the signer is still running: {}", output_text(&concurrent));
+    assert!(
+        !concurrent.status.success(),
+        "the signer is still running: {}",
+        output_text(&concurrent)
+    );
     drop(running);
     let back = ["reseal", "--config", new, "--to", old];
     home.run_ok(&back);

@@ -252,7 +252,8 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
 
         // The new key becomes unavailable partway through. The old key must still open the share,
         // and a second run must complete.
-        let mut reseal = Reseal::begin(data.path(), &passphrase(), &vault_key(&vault, "kek")).unwrap();
+        let mut reseal =
+            Reseal::begin(data.path(), &passphrase(), &vault_key(&vault, "kek")).unwrap();
         reseal.step().unwrap().unwrap();
         vault.kill();
         let stuck = reseal.finish();

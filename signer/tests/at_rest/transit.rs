@@ -127,7 +127,11 @@ fn a_key_that_vault_could_reveal_or_delete_is_refused() {
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn a_destroyed_key_opens_nothing() {
     let vault = TestVault::start();
-    vault.must("PUT", "sys/policies/acl/strongroom-signer", &json!({ "policy": COMPLIANCE_POLICY }));
+    vault.must(
+        "PUT",
+        "sys/policies/acl/strongroom-signer",
+        &json!({ "policy": COMPLIANCE_POLICY }),
+    );
     let client = vault.client();
     // Creating and destroying are each repeated, as after a lost response, and must be idempotent.
     for name in ["private-1", "private-2", "private-2"] {
@@ -191,7 +195,8 @@ fn a_server_with_another_certificate_gets_no_token() {
     vault.make_kek("kek");
     let other_vault = TestVault::start();
     // The right address, but the client trusts a different CA.
-    let settings = VaultConfig { ca_certificate: Some(other_vault.authority()), ..vault.settings() };
+    let settings =
+        VaultConfig { ca_certificate: Some(other_vault.authority()), ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
     let Err(VaultError::Unavailable { what, .. }) = refused else { panic!("{:?}", refused.err()) };
     assert!(what.contains("certificate"), "{what}");

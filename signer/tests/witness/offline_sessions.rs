@@ -423,7 +423,8 @@ fn a_time_lock_elapses_between_offline_sessions() {
         SignerRequest::Extend { entries: after.to_vec(), signed_head: None },
         SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
     ]);
-    let completed_session = session_with_medium(&home, &medium, CUSTODIANS, CONFIRMATION).0.unwrap();
+    let completed_session =
+        session_with_medium(&home, &medium, CUSTODIANS, CONFIRMATION).0.unwrap();
     assert!(signatures(&completed_session, transfer).is_some());
 }
 
@@ -465,7 +466,9 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
         let now = Timestamp::from(std::time::SystemTime::now()).micros();
         home.ledger.witnessed_at(&[Timestamp::from_micros(now - hours * 3_600_000_000); 2])
     };
-    let session_with_medium = |checkpoint: &str| session_with_medium(&home, &medium_with(&home.ledger, checkpoint), CUSTODIANS, "").0;
+    let session_with_medium = |checkpoint: &str| {
+        session_with_medium(&home, &medium_with(&home.ledger, checkpoint), CUSTODIANS, "").0
+    };
     refused_by(session_with_medium(&cosigned(25)), ErrorCode::SignerCheckpointStale);
     refused_by(session_with_medium(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotWitnessed);
     // A networked signer would refuse a checkpoint this old.
@@ -509,7 +512,10 @@ fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     release_by_quorum(&mut home);
     // Signing is deterministic (RFC 6979), so the bytes match unless one of the hosts was tampered
     // with.
-    assert_eq!(signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer), before);
+    assert_eq!(
+        signatures(&offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap(), transfer),
+        before
+    );
 }
 
 /// A host rebuilt from the mnemonic must not abstain from earlier payments: the old host may have
@@ -548,7 +554,10 @@ fn the_valid_prefix_of_a_corrupt_medium_is_kept() {
     let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
-    let gap = encode_medium(&[SignerRequest::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
+    let gap = encode_medium(&[SignerRequest::Extend {
+        entries: entries[4..].to_vec(),
+        signed_head: None,
+    }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
     let read = medium::read(&signer, whole.as_bytes()).unwrap();

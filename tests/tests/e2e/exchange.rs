@@ -11,7 +11,7 @@ use strongroom_sandbox::approving::{Orders, serve_orders};
 use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, Exchange, MAX_ETHER_A_DAY, Networks,
 };
-use strongroom_sandbox::journey::{TIMEOUT, unowned_address, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 

@@ -68,6 +68,9 @@ mod tests {
     fn bchds_conflict_is_not_taken_for_an_invalid_transaction() {
         let message =
             "TX rejected: output e6b0:0 already spent by transaction 31cb in the memory pool";
-        assert!(matches!(verdict(-26, message), Some(Verdict::Rejected(RejectionReason::Conflicting))));
+        assert!(matches!(
+            verdict(-26, message),
+            Some(Verdict::Rejected(RejectionReason::Conflicting))
+        ));
     }
 }

@@ -111,7 +111,8 @@ impl CardanoNode {
             transaction
         else {
             let in_mempool: Option<Value> = self.find(&format!("mempool/{id}")).await?;
-            let status = in_mempool.map_or(TransactionStatus::Unknown, |_| TransactionStatus::InMempool);
+            let status =
+                in_mempool.map_or(TransactionStatus::Unknown, |_| TransactionStatus::InMempool);
             return Ok(status);
         };
         let (tip, _) = self.last_block().await?;

@@ -248,9 +248,7 @@ fn each_asset_of_a_utxo_is_compared() {
     let usdx = "cardano/usdx".parse().unwrap();
     let mut log = WalletLog::on(Network::CARDANO);
     let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
-    log.wallet(UtxoAdded {
-        utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only },
-    });
+    log.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, CONFIRMED) };
     let gaps = |holdings: &[OnChainBalance]| {
         let results = log.compare_all(&log.recorded(), holdings);
@@ -423,7 +421,11 @@ fn a_surplus_names_its_address_unless_there_are_several() {
         address
     };
     assert_eq!(surplus_address(900, 5), Some(client.clone()));
-    assert_eq!(surplus_address(890, 5), Some(client.clone()), "a shortfall at another address doesn't matter");
+    assert_eq!(
+        surplus_address(890, 5),
+        Some(client.clone()),
+        "a shortfall at another address doesn't matter"
+    );
     assert_eq!(surplus_address(901, 5), None);
 }
 
@@ -475,7 +477,11 @@ fn each_asset_of_a_wallet_is_compared_separately() {
         compared.iter().map(|result| (result.about().to_string(), result.gap())).collect();
     let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
     assert_eq!((gap(ETH), gap(usdc)), (Gap::None, Gap::Less(Amount::new(50))));
-    assert_eq!(gap(other), Gap::More(Amount::new(7)), "it arrived before the policy admitted the token");
+    assert_eq!(
+        gap(other),
+        Gap::More(Amount::new(7)),
+        "it arrived before the policy admitted the token"
+    );
 }
 
 /// An attacker can mint and send such items at will, so their sum must saturate instead of aborting
@@ -533,5 +539,9 @@ fn a_confirming_deposit_does_not_hide_a_shortfall() {
     };
     assert_eq!(gap_at(block().height, 120), Gap::None);
     assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));
-    assert_eq!(gap_at(block().height + 1, 50), Gap::None, "the deposit is in a later block than the scan");
+    assert_eq!(
+        gap_at(block().height + 1, 50),
+        Gap::None,
+        "the deposit is in a later block than the scan"
+    );
 }

@@ -80,7 +80,10 @@ async fn call_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128
 /// Estimates the gas of a transfer to an account without code, by simulating a zero-value one.
 async fn plain_payment_gas(node: &EthereumNode) -> Result<u64, NodeError> {
     const ZERO_ADDRESS: &str = "0x0000000000000000000000000000000000000000";
-    match node.estimate_gas(&json!({ "from": ZERO_ADDRESS, "to": ZERO_ADDRESS, "value": "0x0" })).await? {
+    match node
+        .estimate_gas(&json!({ "from": ZERO_ADDRESS, "to": ZERO_ADDRESS, "value": "0x0" }))
+        .await?
+    {
         Estimate::Succeeds { gas } => Ok(gas),
         Estimate::Fails { reason } => Err(node.rpc.malformed("eth_estimateGas", &reason)),
     }

@@ -28,7 +28,9 @@ impl EthereumNode {
     ) -> Result<Estimate, NodeError> {
         if payment.asset.is_native() {
             let wei = U128::from(payment.amount.units());
-            return self.estimate_gas(&json!({ "from": from, "to": payment.to, "value": wei })).await;
+            return self
+                .estimate_gas(&json!({ "from": from, "to": payment.to, "value": wei }))
+                .await;
         }
         let Some(token) = tokens.get(payment.asset) else {
             let reason = format!("the policy has no token {}", payment.asset);

@@ -68,7 +68,11 @@ mod tests {
         for (code, message, expected) in [
             (-32000, "already known", Some(Verdict::Known)),
             (-32003, "transaction already imported", Some(Verdict::Known)),
-            (-32000, "nonce too low: next nonce 5, tx nonce 4", Some(Verdict::Rejected(Superseded))),
+            (
+                -32000,
+                "nonce too low: next nonce 5, tx nonce 4",
+                Some(Verdict::Rejected(Superseded)),
+            ),
             (-32010, "OldNonce, Current nonce: 1", Some(Verdict::Rejected(Superseded))),
             (-32000, "replacement transaction underpriced", Some(Verdict::Rejected(FeeTooLow))),
             (

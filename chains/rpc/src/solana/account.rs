@@ -176,7 +176,8 @@ impl SolanaNode {
         if let Some(token) = tokens.get(payment.asset) {
             let (slot, mint) = self.accounts(std::slice::from_ref(token.id.contract())).await?;
             let mint = mint.into_iter().next().flatten();
-            let charges_transfer_fee = mint.as_ref().is_some_and(|mint| mint.charges_transfer_fee(slot));
+            let charges_transfer_fee =
+                mint.as_ref().is_some_and(|mint| mint.charges_transfer_fee(slot));
             let why = charges_transfer_fee.then_some("its issuer keeps a part of each payment now");
             if let Some(why) = why.or_else(|| why_unsupported(mint.as_ref())) {
                 return Ok(Estimate::Fails { reason: format!("the token isn't supported: {why}") });
@@ -355,7 +356,11 @@ mod tests {
             (100, 0, begins - 1, true),
             (100, 0, begins, false),
         ] {
-            assert_eq!(mint(older, newer).charges_transfer_fee(slot), expected, "{older} {newer} {slot}");
+            assert_eq!(
+                mint(older, newer).charges_transfer_fee(slot),
+                expected,
+                "{older} {newer} {slot}"
+            );
         }
     }
 }

@@ -100,7 +100,9 @@ impl SolanaNode {
             Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, verdict)?,
         };
-        if submission.is_rejected_as(RejectionReason::Expired) && self.has_valid_blockhash(signed).await? {
+        if submission.is_rejected_as(RejectionReason::Expired)
+            && self.has_valid_blockhash(signed).await?
+        {
             return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
         }
         Ok(submission)

@@ -82,7 +82,8 @@ async fn a_response_is_accepted_with_every_http_status() {
 #[tokio::test]
 async fn an_rpc_error_is_truncated_and_not_retried() {
     let long_message = "x".repeat(1_000);
-    let body = format!(r#"{{"id":1,"result":-1,"error":{{"code":-26,"message":"{long_message}"}}}}"#);
+    let body =
+        format!(r#"{{"id":1,"result":-1,"error":{{"code":-26,"message":"{long_message}"}}}}"#);
     let (transport, request_count) = serve(http("500 Internal Server Error", &body)).await;
     let refusal = call(&transport, Retry::Idempotent).await.unwrap_err();
     let NodeError::Rejected { code, message, .. } = refusal else { panic!("{refusal:?}") };

@@ -60,7 +60,11 @@ impl TronNode {
     }
 
     /// Calls an idempotent method. Tron reports errors with HTTP 200 and an `Error` field.
-    async fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
+    async fn query<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+    ) -> Result<T, NodeError> {
         let response: Value = self.rpc.request(method, params).await?;
         if let Some(error) = response.get("Error") {
             return Err(self.rpc.unavailable(format!("it can't respond to {method}: {error}")));

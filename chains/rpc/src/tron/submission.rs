@@ -30,7 +30,9 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
     Some(match code {
         "DUP_TRANSACTION_ERROR" => Verdict::Known,
         // It has expired, or the node doesn't know its reference block. `send` determines which.
-        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::Rejected(RejectionReason::Expired),
+        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => {
+            Verdict::Rejected(RejectionReason::Expired)
+        }
         "BANDWITH_ERROR" => Verdict::Rejected(RejectionReason::InsufficientFunds),
         "CONTRACT_VALIDATE_ERROR"
             if message.contains("not sufficient") || message.contains("no OwnerAccount") =>

@@ -55,7 +55,7 @@ pub enum ReadError {
     /// An input lacks its previous transaction. Its stated amount could then be false, and the
     /// difference would go to the fee (BIP 174).
     #[error(
-    "input {input} lacks the whole transaction that it spends from, so the fee can't be \
+        "input {input} lacks the whole transaction that it spends from, so the fee can't be \
     verified"
     )]
     NoPrevious { input: usize },
@@ -64,7 +64,7 @@ pub enum ReadError {
     WrongPrevious { input: usize },
     /// An input can't be shown to belong to the descriptor.
     #[error(
-    "input {input} is not shown to be on an address of this descriptor: expected the paths of its \
+        "input {input} is not shown to be on an address of this descriptor: expected the paths of its \
     keys, which finalized and signature-only PSBTs omit"
     )]
     Foreign { input: usize },

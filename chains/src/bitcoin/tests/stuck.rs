@@ -162,7 +162,9 @@ fn a_cpfp_child_raises_the_package_fee_rate_and_makes_no_payment() {
         cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..fee_bump }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
     let least = EXAMPLE_FEE + 111;
-    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..fee_bump }).is_ok());
+    assert!(
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..fee_bump }).is_ok()
+    );
     assert_eq!(
         cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..fee_bump }),
         Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })

@@ -85,7 +85,11 @@ fn bip_350_addresses_are_accepted_and_refused_as_published() {
             "valid" => count.0 += 1,
             _ => count.1 += 1,
         }
-        assert_eq!(parsed.is_ok(), kind == "valid" && supported.contains(&text), "{text}: {parsed:?}");
+        assert_eq!(
+            parsed.is_ok(),
+            kind == "valid" && supported.contains(&text),
+            "{text}: {parsed:?}"
+        );
     }
     assert_eq!(count, (8, 15));
 }

@@ -165,7 +165,10 @@ fn the_wildcard_destination_requires_a_velocity_limit() {
         allows(ours, (ours, LimitPer::Wallet, sum)) && allows(ours, (ours, LimitPer::All, value))
     );
     assert!(!allows(ours, (Network::BITCOIN, LimitPer::Wallet, sum)), "limited elsewhere");
-    assert!(!allows(ours, (ours, LimitPer::Destination, sum)), "the limit resets for each destination");
+    assert!(
+        !allows(ours, (ours, LimitPer::Destination, sum)),
+        "the limit resets for each destination"
+    );
     assert!(!allows(ours, (ours, LimitPer::Wallet, ONE)), "a count doesn't limit the amount");
     assert!(!allows_over(60, ours, (ours, LimitPer::Wallet, sum)), "the window is too short");
     assert!(allows(LTC.network(), (LTC.network(), LimitPer::Wallet, value)));

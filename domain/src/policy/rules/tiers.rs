@@ -4,7 +4,7 @@
 //! These approval tiers are unrelated to wallet tiers (hot, warm and cold).
 
 use super::{
-    approvals::{requires_at_least, check_requirements, describe, read_requirements},
+    approvals::{check_requirements, describe, read_requirements, requires_at_least},
     prelude::*,
 };
 use crate::policy::{CENTS, format_amount, parse_amount, places};

@@ -6,7 +6,7 @@
 
 use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
-    rules::{requires_at_least, is_quorum},
+    rules::{is_quorum, requires_at_least},
 };
 use crate::{Amount, Asset, ErrorCode, Network, Refusal, Token};
 use std::collections::BTreeSet;
@@ -70,7 +70,8 @@ impl Policy {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
         }
         self.gas_station_tightens(old)?;
-        if !self.book_transfers.is_empty() && !requires_at_least(&self.book_transfers, &old.book_transfers)
+        if !self.book_transfers.is_empty()
+            && !requires_at_least(&self.book_transfers, &old.book_transfers)
         {
             return looser("book transfers are new, or need fewer approvals");
         }

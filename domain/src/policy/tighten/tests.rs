@@ -248,25 +248,27 @@ fn a_new_max_balance_needs_a_quorum_because_it_moves_funds() {
 fn changed() -> impl Strategy<Value = (Policy, Policy)> {
     let edits = prop::collection::vec((0..12_usize, 0..4_u8, body()), 1..4);
     let removed = prop::option::of(0..3_usize);
-    (any_policy(), edits, any::<bool>(), removed).prop_map(|(mut old, edits, with_wildcard, removed)| {
-        if with_wildcard {
-            old.destinations.push(wildcard_destination());
-        }
-        let mut new = old.clone();
-        if let Some(removed) = removed {
-            new.destinations.remove(removed);
-        }
-        for (n, (at, how, (scope, effect))) in edits.into_iter().enumerate() {
-            let at = at.checked_rem(new.rules.len()).unwrap_or_default();
-            match (how, new.rules.get_mut(at)) {
-                (0, Some(_)) => drop(new.rules.remove(at)),
-                (1, Some(rule)) if rule.effect.kind() == effect.kind() => rule.effect = effect,
-                (2, Some(rule)) => shrink(&mut rule.effect),
-                _ => new.rules.push(scoped(&format!("s-{n}"), scope, effect)),
+    (any_policy(), edits, any::<bool>(), removed).prop_map(
+        |(mut old, edits, with_wildcard, removed)| {
+            if with_wildcard {
+                old.destinations.push(wildcard_destination());
             }
-        }
-        (old, new)
-    })
+            let mut new = old.clone();
+            if let Some(removed) = removed {
+                new.destinations.remove(removed);
+            }
+            for (n, (at, how, (scope, effect))) in edits.into_iter().enumerate() {
+                let at = at.checked_rem(new.rules.len()).unwrap_or_default();
+                match (how, new.rules.get_mut(at)) {
+                    (0, Some(_)) => drop(new.rules.remove(at)),
+                    (1, Some(rule)) if rule.effect.kind() == effect.kind() => rule.effect = effect,
+                    (2, Some(rule)) => shrink(&mut rule.effect),
+                    _ => new.rules.push(scoped(&format!("s-{n}"), scope, effect)),
+                }
+            }
+            (old, new)
+        },
+    )
 }
 
 /// Makes an effect slightly stricter. Kinds not listed stay unchanged.

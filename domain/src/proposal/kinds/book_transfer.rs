@@ -144,7 +144,12 @@ fn debit_account(
 
 /// Decides the credit of one account. Its client must be active, so that funds can't be parked with
 /// a client whom compliance has not admitted.
-fn credit_account(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
+fn credit_account(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+) -> DecisionResult {
     let active_account = state.active_account(account)?;
     check_leg(active_account, amount)?;
     clients::check_active(state, active_account.client)?;
@@ -237,7 +242,8 @@ impl ProposalAction for BookTransfer {
         let cause =
             Cause::BookTransfer { proposal: approved.id, reference: self.reference.clone() };
         let taken = self.from.iter().map(|(&account, &amount)| {
-            debit_account(state, account, amount, cause.clone(), approved.now).map_err(for_account(account))
+            debit_account(state, account, amount, cause.clone(), approved.now)
+                .map_err(for_account(account))
         });
         let given = self.to.iter().map(|(&account, &amount)| {
             credit_account(state, account, amount, cause.clone()).map_err(for_account(account))

@@ -91,8 +91,11 @@ fn a_checkpoint_needs_both_log_signatures_and_enough_witnesses() {
 
     let witnessed = policy.witnessed_checkpoint(&note(&[&first, &second])).unwrap();
     assert_eq!((witnessed.origin(), witnessed.head()), ("log.test/1", head()));
-    let names: Vec<_> =
-        witnessed.cosigners().iter().map(|cosigner| (cosigner.name.as_str(), cosigner.at)).collect();
+    let names: Vec<_> = witnessed
+        .cosigners()
+        .iter()
+        .map(|cosigner| (cosigner.name.as_str(), cosigner.at))
+        .collect();
     assert_eq!(names, [("witness.test/1", 1001), ("witness.test/2", 1001)]);
 
     let few = policy.witnessed_checkpoint(&note(&[&second])).unwrap_err();

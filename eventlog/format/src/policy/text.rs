@@ -23,7 +23,7 @@ const NONE: &str = "none";
 pub enum PolicyTextError {
     /// The text is too long, contains control characters, or lacks the final newline.
     #[error(
-    "a policy must be text of at most {TEXT_LIMIT} bytes, with each line ending in a newline"
+        "a policy must be text of at most {TEXT_LIMIT} bytes, with each line ending in a newline"
     )]
     Shape,
     /// A line has an unknown keyword or the wrong number of words.

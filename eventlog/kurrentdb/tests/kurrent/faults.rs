@@ -7,7 +7,9 @@
 //! its idempotency key.
 
 use strongroom_kurrentdb::KurrentLog;
-use strongroom_store::{Append, AppendError, AppendLog, OpenError, StoreOptions, ReadError, ReadLog};
+use strongroom_store::{
+    Append, AppendError, AppendLog, OpenError, ReadError, ReadLog, StoreOptions,
+};
 use strongroom_store_testkit::{append_after, append_payloads, long_payload, verify};
 
 use crate::stand_in::{Fault, ProtocolStandIn};
@@ -90,7 +92,8 @@ async fn exhausted_retries_stop_the_log() {
     assert!(reason.contains("after 5 attempts"), "{reason}");
     assert_eq!(log.stop_reason(), Some(reason.clone()));
     assert_eq!(expect_stopped(&log.append(append_after(log.head(), &["b"])).await), reason);
-    let refused = KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await.map(|_| ());
+    let refused =
+        KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await.map(|_| ());
     assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
     server.link.bring_up();
     // The log stays stopped, because only reopening it establishes what was stored.

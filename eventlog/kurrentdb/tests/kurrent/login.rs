@@ -9,7 +9,7 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use strongroom_kurrentdb::KurrentLog;
-use strongroom_store::{AppendLog, OpenError, StoreOptions, ReadLog as _};
+use strongroom_store::{AppendLog, OpenError, ReadLog as _, StoreOptions};
 use strongroom_store_testkit::{append_after, verify};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};

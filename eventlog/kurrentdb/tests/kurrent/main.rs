@@ -21,7 +21,7 @@ use kurrentdb::{Client, StreamPosition, SubscribeToStreamOptions};
 use stand_in::ProtocolStandIn;
 use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
 use strongroom_store::ledger::Digest;
-use strongroom_store::{Append, AppendLog, Idempotency, StoreOptions, RawLog, ReadLog};
+use strongroom_store::{Append, AppendLog, Idempotency, RawLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::{append_after, durable_suite, suite, verify};
 use uuid::Uuid;
 

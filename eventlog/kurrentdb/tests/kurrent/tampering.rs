@@ -4,7 +4,7 @@
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::ledger::ChainError;
 use strongroom_store::{
-    Append, AppendError, AppendLog, OpenError, StoreOptions, Position, ReadError, ReadLog,
+    Append, AppendError, AppendLog, OpenError, Position, ReadError, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
 

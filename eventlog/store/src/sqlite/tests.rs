@@ -135,7 +135,8 @@ async fn truncation_is_detected() {
 
 #[tokio::test]
 async fn a_changed_payload_is_detected() {
-    for error in tampering_errors("UPDATE entries SET payload = x'5b315d' WHERE position = 5").await {
+    for error in tampering_errors("UPDATE entries SET payload = x'5b315d' WHERE position = 5").await
+    {
         let ReadError::Chain(ChainError::PayloadMismatch { position, .. }) = error else {
             panic!("{error}");
         };

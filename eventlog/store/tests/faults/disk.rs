@@ -20,38 +20,21 @@ const SECTOR: usize = 512;
 pub(crate) enum Fault {
     /// This sync fails. With `drops_dirty`, the OS also discards the pending writes, as Linux does,
     /// so a later sync succeeds without persisting them.
-    SyncFails {
-        at: u64,
-        drops_dirty: bool,
-    },
+    SyncFails { at: u64, drops_dirty: bool },
     /// From this sync on, syncs report success but persist nothing.
-    SyncLies {
-        from: u64,
-    },
+    SyncLies { from: u64 },
     /// Growing the files beyond this total size fails.
-    Full {
-        bytes: usize,
-    },
+    Full { bytes: usize },
     /// This write fails after writing half of its bytes.
-    WriteFails {
-        at: u64,
-    },
+    WriteFails { at: u64 },
     /// This read fails.
-    ReadFails {
-        at: u64,
-    },
+    ReadFails { at: u64 },
     /// This read may return fewer bytes than requested, so the caller must read again.
-    ReadShort {
-        at: u64,
-    },
+    ReadShort { at: u64 },
     /// The power fails during this mutating call (write, resize, sync or removal).
-    PowerCut {
-        at: u64,
-    },
+    PowerCut { at: u64 },
     /// The process is killed during this mutating call. The OS cache survives.
-    Kill {
-        at: u64,
-    },
+    Kill { at: u64 },
 }
 
 /// How a run ends. A power cut can lose unsynced writes, whereas a kill cannot.
@@ -170,7 +153,8 @@ impl Disk {
         for (name, durable) in std::mem::take(&mut self.removed) {
             if !self.files.contains_key(&name) && self.random.once_in(2) {
                 let now = durable.clone();
-                let restored = File { now, durable, changes: Vec::new(), named: true, sync_lied: false };
+                let restored =
+                    File { now, durable, changes: Vec::new(), named: true, sync_lied: false };
                 self.files.insert(name, restored);
             }
         }

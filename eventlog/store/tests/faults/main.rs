@@ -93,7 +93,11 @@ fn acknowledged_entries_survive_disk_faults() {
     });
     let violations = violations.into_inner().unwrap();
     let first = violations.iter().take(4).cloned().collect::<Vec<_>>().join("\n\n");
-    assert!(violations.is_empty(), "{} of {histories} histories failed:\n{first}", violations.len());
+    assert!(
+        violations.is_empty(),
+        "{} of {histories} histories failed:\n{first}",
+        violations.len()
+    );
     let total = total.into_inner().unwrap();
     println!("seeds 0 to {}: {total:#?}", histories - 1);
     if histories >= MIN_HISTORIES {

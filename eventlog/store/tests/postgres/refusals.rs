@@ -105,7 +105,12 @@ async fn the_head_moves_only_forward_and_only_under_the_lock() {
     }
     let not_durable = format!("{LOCK} SET synchronous_commit = off; {}", set(forward));
     assert_refused("postgres", &database, &not_durable, "would not be durable");
-    assert_refused("postgres", &database, &format!("{LOCK} {}", set(forward)), "but 0 entries came");
+    assert_refused(
+        "postgres",
+        &database,
+        &format!("{LOCK} {}", set(forward)),
+        "but 0 entries came",
+    );
 }
 
 #[tokio::test]
@@ -195,7 +200,12 @@ async fn the_reader_role_is_read_only_and_other_roles_have_no_access() {
         "permission denied",
     );
     assert_refused(&auditor, &database, APPEND, "permission denied");
-    assert_refused(&auditor, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
+    assert_refused(
+        &auditor,
+        &database,
+        "SELECT strongroom_log.take_fencing_token()",
+        "permission denied",
+    );
     let url = shared().url(&auditor, &database);
     let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 1);

@@ -113,6 +113,7 @@ async fn a_commit_whose_replication_wait_was_canceled_is_not_acknowledged() {
     {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let error = cancel_replication_wait(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
+    let error =
+        cancel_replication_wait(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
     assert!(error.to_string().contains("replica"), "{error}");
 }

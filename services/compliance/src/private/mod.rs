@@ -428,7 +428,9 @@ impl Inner {
         let Some(value) = value else { return Ok(None) };
         let text = std::str::from_utf8(&value).ok().and_then(|text| text.split_once('/'));
         let ids = text.and_then(|(subject, topic)| subject.parse().ok().zip(topic.parse().ok()));
-        ids.map(Some).ok_or_else(|| StoreError::Corrupt("a record without a valid subject and topic".to_owned()))
+        ids.map(Some).ok_or_else(|| {
+            StoreError::Corrupt("a record without a valid subject and topic".to_owned())
+        })
     }
 
     /// The changes that move a record to another topic. Empty if it is there already, or was erased.

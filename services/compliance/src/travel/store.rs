@@ -282,7 +282,9 @@ impl ComplianceStore {
         let mailbox = self.mailbox((payment.client, payment.network, &payment.address));
         match self.contact_question(log, mailbox, transfer)? {
             Some(_) => Ok(format!("/ask/{mailbox}/{transfer}")),
-            None => refuse("the payee at that address isn't at an institution that responds by a link"),
+            None => {
+                refuse("the payee at that address isn't at an institution that responds by a link")
+            }
         }
     }
 }

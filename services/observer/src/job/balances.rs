@@ -280,7 +280,8 @@ impl BalancesMemory {
                 (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
                     // A shortfall keeps its alert until a user has explained it.
                     let is_unexplained = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.has_shortfall(wallet, asset));
-                    let is_recorded = !is_unexplained && !state.reconciliation.needs_recording(balance);
+                    let is_recorded =
+                        !is_unexplained && !state.reconciliation.needs_recording(balance);
                     Some(SeenGap::updated(before, gap, is_recorded))
                 }
             };

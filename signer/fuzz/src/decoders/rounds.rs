@@ -216,8 +216,11 @@ fn delivery(
     mut broadcasts: ByParticipant<Vec<u8>>,
     mut private_messages: ByParticipant<Secret>,
 ) -> PreparedReceiver {
-    let honest =
-        if target.private { private_messages[&2].expose().to_vec() } else { broadcasts[&2].clone() };
+    let honest = if target.private {
+        private_messages[&2].expose().to_vec()
+    } else {
+        broadcasts[&2].clone()
+    };
     let receive = move |message| {
         if target.private {
             private_messages.insert(2, Secret::new(message));

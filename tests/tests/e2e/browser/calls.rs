@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, unowned_address, text};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, text, unowned_address};
 use strongroom_sandbox::regtest::COIN;
 
 use super::NETWORK;

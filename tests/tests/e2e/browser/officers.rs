@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
-use strongroom_sandbox::journey::{Custody, unowned_address, amounts, text};
+use strongroom_sandbox::journey::{Custody, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.

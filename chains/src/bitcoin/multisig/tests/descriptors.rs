@@ -21,7 +21,8 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
         for (threshold, cosigners) in [(2, 3), (4, 6), (7, 10)] {
             let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let text = wallet.descriptor.export(NetworkKind::Test);
-            let both = ReferenceDescriptor::from_str(&text).unwrap().into_single_descriptors().unwrap();
+            let both =
+                ReferenceDescriptor::from_str(&text).unwrap().into_single_descriptors().unwrap();
             let branches = wallet.descriptor.export_branches(NetworkKind::Test);
             for (theirs, branch) in both.iter().zip([Branch::Deposit, Branch::Change]) {
                 let single = &branches[usize::from(branch == Branch::Change)];
@@ -71,7 +72,10 @@ fn a_descriptor_round_trips_through_its_string() {
             assert_eq!(Descriptor::import(body), Err(DescriptorError::Checksum));
             let flipped = text.replacen("48h", "49h", 1);
             assert_eq!(Descriptor::import(&flipped), Err(DescriptorError::Checksum));
-            assert!(sum.len() == 8 && ReferenceDescriptor::from_str(body).unwrap().for_any_key(|_| true));
+            assert!(
+                sum.len() == 8
+                    && ReferenceDescriptor::from_str(body).unwrap().for_any_key(|_| true)
+            );
         }
     }
 }

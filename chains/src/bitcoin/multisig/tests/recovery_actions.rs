@@ -29,7 +29,9 @@ fn assert_signable(wallet: &TestWallet, unsigned: &UnsignedTx) {
     let expected_count = unsigned.spends().count() * 2;
     assert_eq!(extracted.len(), expected_count, "both signatures of every input are extracted");
     assert!(
-        extracted.iter().all(|signature| parts.iter().any(|part| part.signatures.contains(signature)))
+        extracted
+            .iter()
+            .all(|signature| parts.iter().any(|part| part.signatures.contains(signature)))
     );
     let weight = u128::from(unsigned.weight().unwrap().0.div_ceil(4));
     assert!(unsigned.fee().unwrap().units() >= weight, "the fee is below the minimum relay fee");

@@ -280,6 +280,9 @@ fn logged_transactions_must_be_canonical() {
             change(&|psbt| psbt.unsigned_tx.input[0].sequence = Sequence::MAX).contains("sequence")
         );
         let signed = case.psbt.serialize();
-        assert!(UnsignedTx::parse(chain, &signed).is_err(), "the logged PSBT must have no signatures");
+        assert!(
+            UnsignedTx::parse(chain, &signed).is_err(),
+            "the logged PSBT must have no signatures"
+        );
     }
 }

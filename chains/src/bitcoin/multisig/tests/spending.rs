@@ -61,7 +61,10 @@ fn any_m_cosigners_can_spend() {
             // A cosigner who signs twice counts once.
             let twice: Vec<_> = vec![parts[0].clone(); threshold];
             assert!(unsigned.combine(&twice).is_err());
-            assert!(unsigned.combine(&parts).is_ok(), "signatures beyond the threshold are allowed");
+            assert!(
+                unsigned.combine(&parts).is_ok(),
+                "signatures beyond the threshold are allowed"
+            );
         }
     }
 }

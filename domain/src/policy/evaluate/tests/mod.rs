@@ -121,7 +121,11 @@ fn every_verdict_records_its_reason_and_inputs() {
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
     let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker-not-checker"];
     assert_eq!(names[..6], expected);
-    assert_eq!(names[6..], ["max-fee", "permit"], "`d-gas` is for another network and has no verdict");
+    assert_eq!(
+        names[6..],
+        ["max-fee", "permit"],
+        "`d-gas` is for another network and has no verdict"
+    );
     assert!(decision.verdicts.iter().all(|verdict| !verdict.reason.is_empty()));
     assert_eq!(decision.verdicts[4].inputs[&label("max-fee")], "10");
 }

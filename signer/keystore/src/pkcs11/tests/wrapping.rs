@@ -25,13 +25,19 @@ fn a_secret_opens_with_its_own_context_only() {
         let hsm = open(home);
         let key = hsm.wrapping_key("kek").unwrap();
         assert!(hsm.unseal(&key, b"share 1", &sealed).unwrap() == secret());
-        assert!(matches!(hsm.unseal(&key, b"share 2", &sealed), Err(HsmError::DecryptionFailed { .. })));
+        assert!(matches!(
+            hsm.unseal(&key, b"share 2", &sealed),
+            Err(HsmError::DecryptionFailed { .. })
+        ));
         for byte in 0..sealed.len() {
             let mut changed = sealed.clone();
             changed[byte] ^= 1;
             let refusal = hsm.unseal(&key, b"share 1", &changed).err();
             assert!(
-                matches!(refusal, Some(HsmError::DecryptionFailed { .. } | HsmError::SealedWithOtherKey { .. })),
+                matches!(
+                    refusal,
+                    Some(HsmError::DecryptionFailed { .. } | HsmError::SealedWithOtherKey { .. })
+                ),
                 "byte {byte}: {refusal:?}"
             );
         }

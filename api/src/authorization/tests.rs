@@ -176,7 +176,7 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
         // In a session, users may also do what concerns the session itself.
         let own_endings = ["session", "sessions", "passkey", "up", "codes"];
         let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("-{word}")));
-        let own = own || operation.name == "enroll";
+        let own = own && !operation.name.contains("offline") || operation.name == "enroll";
         assert_eq!(may, is_public || asks_who_they_are || own, "{}", operation.name);
     }
     let initiator = caller(token(), [Role::Initiator]);

@@ -82,5 +82,5 @@ fn a_made_up_length_allocates_no_memory() {
         .unwrap();
     let output = String::from_utf8_lossy(&child.stdout);
     assert!(child.status.success(), "{output}\n{}", String::from_utf8_lossy(&child.stderr));
-    assert!(output.contains("words:"), "{output}");
+    assert!(output.contains("mnemonic:"), "{output}");
 }

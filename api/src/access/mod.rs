@@ -1,7 +1,7 @@
 //! How callers prove who they are: API tokens, users' passkeys and sessions, invitations and nonces. Random secrets
 //! are stored as their SHA-256.
 //!
-//! Two words mean something else here than in the glossary. An [`Account`] is what a user signs in with, and a
+//! Two words mean something else here than in the domain. An [`Account`] is what a user signs in with, and a
 //! network is a range of IP addresses.
 
 mod credentials;

@@ -125,7 +125,7 @@ impl<'a> TransferContext<'a> {
     }
 
     /// Returns a conflict key (a UTXO, nonce or receipt) that the current attempt shares with all
-    /// others.
+    /// others. On Tron, where attempts share nothing, the key is the attempt's own txid.
     pub fn shared(&self) -> Result<Option<ConflictKey>, Refusal> {
         Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
     }

@@ -211,8 +211,8 @@ pub struct Token {
     /// The number of decimal places, as the contract reports it, or 0 for a collection. Immutable,
     /// because approvers have read amounts formatted with it.
     pub decimals: u8,
-    /// The smallest amount that a key rotation moves out of the old wallet, in base units. It must
-    /// be worth the fee. For a collection, the minimum quantity of a single item.
+    /// The smallest amount that a sweep or a rotation transfer moves, in base units. It must be
+    /// worth the fee. For a collection, the minimum quantity of a single item.
     pub min_sweep: Amount,
     /// Whether payments in this token are refused. Sweeps leave it behind, but deposits are still
     /// credited.

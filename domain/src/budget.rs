@@ -2,8 +2,8 @@
 //! transfers between our own addresses).
 //!
 //! Internal transfers have no individual approval, so a compromised server could use them to burn
-//! funds on fees. Two limits prevent that: each transfer must be worth its fee, and a quorum caps
-//! the total per key rotation and per day. `decision/internal_transfers.rs` enforces both.
+//! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
+//! caps the total per key rotation and per day. `decision/internal_transfers.rs` enforces both.
 
 use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};

@@ -65,8 +65,8 @@ macro_rules! all_events {
         #[derive(Clone, PartialEq, Eq, Debug)]
         pub enum Event {
             $(
-            /// An event of the aggregate that this variant is named after.
-            $variant($event),
+                /// An event of the aggregate that this variant is named after.
+                $variant($event),
             )*
         }
 

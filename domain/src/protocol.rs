@@ -41,8 +41,8 @@ pub enum SignerRequest {
     /// Requests an abstention: the signer's promise that it has signed no payment for this
     /// transfer, and never will.
     Abstain { transfer: TransferId },
-    /// Requests complete signatures from a key that this signer holds alone. The signer first
-    /// verifies the attempt and records it in its signing history.
+    /// Requests complete signatures from a key that this signer holds in full, rather than as a
+    /// share. The signer first verifies the attempt and records it in its signing history.
     SignAlone { transfer: TransferId, attempt: u32 },
     /// Checks whether the signer can use its key or share again after a failure. The signer tests
     /// it, but returns no signature.

@@ -247,7 +247,7 @@ error_codes! {
     DiscrepancyState = "discrepancy-state",
     /// The attestation doesn't match the log's current state, or isn't needed.
     AttestationInvalid = "attestation-invalid",
-    /// Fewer observers have attested the on-chain fact than the policy requires.
+    /// Fewer observers have signed the attested fact than the policy requires.
     ObserversMissing = "observers-missing",
     /// No such proof of reserves is open, or its state doesn't allow this.
     ReservesState = "reserves-state",

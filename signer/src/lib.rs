@@ -30,7 +30,7 @@
 //! let mut follower = Follower::open(copy.path(), JournalState::default(), pinned, now, None)?;
 //!
 //! // The server can't change what users signed.
-//! let payload = first.payload.replace("\"house\"", "\"other\"");
+//! let payload = first.payload.replace("\"test-house\"", "\"other\"");
 //! let changed = LogEntry { payload, ..first.clone() };
 //! assert!(follower.extend(&[changed], now).is_err());
 //!

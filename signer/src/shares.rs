@@ -1,7 +1,7 @@
 //! Encrypted storage of MPC key shares, common to all threshold protocols.
 //!
 //! Ceremonies write shares and signing sessions read them. There is one file per key and *epoch*
-//! (generation of shares). A file is never overwritten, and decrypts only for the key, signer,
+//! (generation of shares). A file is never replaced, and decrypts only for the key, signer,
 //! epoch and protocol that it was written for.
 
 use std::{

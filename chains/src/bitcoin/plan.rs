@@ -117,7 +117,7 @@ impl Planner for Bitcoin {
             Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
         let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
-        // The log's paths can be trusted here, because signers rederive the addresses.
+        // The log's paths needn't be verified here, because signers rederive the addresses.
         let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {

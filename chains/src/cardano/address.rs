@@ -87,7 +87,7 @@ pub(super) fn encode(chain: &Chain, bytes: &[u8]) -> Result<Address, AddressErro
 
 /// Returns whether the address's payment credential is a script.
 ///
-/// Many scripts require more than a plain payment, and lock the funds of one forever.
+/// Many scripts require more than a plain payment, so funds sent that way are locked forever.
 pub fn has_script(network: Network, address: &Address) -> bool {
     let kind = parse(network, address.as_str()).ok().and_then(|bytes| bytes.first().copied());
     kind.is_some_and(|kind| kind & SCRIPT != 0)

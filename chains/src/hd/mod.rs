@@ -27,17 +27,24 @@ pub(crate) fn extended_key_kind(network: Network) -> NetworkKind {
     Chain::for_network(network).map_or(NetworkKind::Main, |chain| chain.key_kind)
 }
 
-/// How a wallet's addresses derive from its key.
+/// Which public key each of a wallet's addresses uses: the wallet's root key (`m`), or the child
+/// key at the address's path.
 enum Derivation {
-    /// Every address uses a child key.
+    /// Every address, including the omnibus address, uses a child key (FROST for Taproot).
     Tree,
-    /// The omnibus address uses the key itself, and the others use child keys.
+    /// The omnibus address uses the root key, and the others use child keys (DKLs23, and FROST for
+    /// Ed25519).
     WithChildren,
-    /// The key has no children. Only Cardano and Bitcoin Cash can give it more than one address.
+    /// Only the root key can sign, because it is in an HSM or Vault, which derives no child keys.
+    ///
+    /// On most networks, such a wallet has a single address. Two networks allow distinct addresses
+    /// for the same key: on Cardano they differ in a synthetic stake credential, and on Bitcoin
+    /// Cash each is a P2SH address whose redeem script embeds the address path.
     Alone,
-    /// Each cosigner derives a child of its own key, as the descriptor specifies.
+    /// Multisig: an address has no single key. Each cosigner derives a child of its own key, as the
+    /// descriptor specifies.
     Cosigners,
-    /// The key has no address on any supported network.
+    /// No supported network has addresses for this type of key (P-256 or RSA).
     None,
 }
 

@@ -98,9 +98,9 @@ pub struct ProposalContext {
 
 /// Returns the message that the server signs with the log's key when it sends entries to a signer.
 ///
-/// `name_number` is the number of rollbacks so far, each of which gives the log a new origin (its
-/// name in checkpoints). The message can't be mistaken for a checkpoint, whose first line is the
-/// origin.
+/// `name_number` is the number in the log's origin (its name in checkpoints), which increases with
+/// each rollback and each change of the log's keys. The message can't be mistaken for a checkpoint,
+/// whose first line is the origin.
 pub fn head(log: LogId, name_number: u32, head: Head) -> String {
     Message::titled("Strongroom log head, version 1")
         .line(phrase!("Log: {}", log))

@@ -5,8 +5,8 @@
 //! the entry only if that produces the same events. Signers then use it to check whether they may
 //! sign a transaction.
 //!
-//! Replay has no chain access. For on-chain facts such as deposits, it relies on the signed
-//! attestations of *observers*, which run their own chain nodes.
+//! Replay has no chain access. For attested facts such as deposits, it relies on the signatures of
+//! *observers*, which run their own chain nodes.
 
 mod authorization;
 

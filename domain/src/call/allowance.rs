@@ -4,6 +4,20 @@
 //! the *revocation* resets the allowance to 0. The revocation always follows, even if the call used
 //! up the allowance. It can therefore be signed before the call's outcome is known, and the log
 //! records the end of every allowance. The rules are in `decision/calls.rs`.
+//!
+//! # States
+//!
+//! An [`Allowance`] encodes its state in `revocation` and `is_over`:
+//!
+//! - **Open** (no `revocation`, not `is_over`): the grant has been requested. Once it is signed,
+//!   the call and the revocation can follow, with account nonces above `grant_nonce`. If the grant
+//!   ends before any signer could sign it, the allowance is *ended* without a revocation.
+//! - **Revoking** (`revocation` is set, not `is_over`): the revocation is in flight. If it
+//!   confirms, the allowance is *ended*. If it fails, the allowance is *open* again, and needs
+//!   another revocation.
+//! - **Ended** (`is_over`): the contract can no longer take tokens. A reorg that reverts the
+//!   revocation returns the allowance to *revoking*, so the record is kept until the call itself
+//!   has been pruned.
 
 use super::Call;
 use crate::{
@@ -89,8 +103,10 @@ impl State {
             {
                 allowance.grant_nonce = Some(nonce);
             }
+            // A grant that was never signed can't reach the chain, so there is nothing to revoke.
             allowance.is_over |= transfer.came_to_nothing();
         } else {
+            // `id` is the revocation. A reorg can undo its confirmation, which resets `is_over`.
             allowance.is_over = transfer.is_confirmed();
             allowance.revocation = (transfer.is_open() || transfer.is_confirmed()).then_some(id);
         }

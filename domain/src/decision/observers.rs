@@ -1,5 +1,5 @@
-//! Requires independent confirmation of on-chain facts wherever a compromised server could profit
-//! from misreporting them.
+//! Requires independent confirmation of the log's claims about a chain (*attested facts*) wherever
+//! a compromised server could profit from misreporting them.
 //!
 //! An *observer* is a service account that compares the log with its own chain nodes and signs an
 //! [`Attestation`] of the facts that match. Deposits, credits of discrepancies, transfer outcomes

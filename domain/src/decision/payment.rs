@@ -25,8 +25,9 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Checks that an attempt names distinct participants of the key, and enough to meet its threshold.
-/// For a multisig key, outside cosigners count toward the threshold.
+/// Checks that an attempt names distinct participants of the key, and exactly as many as its
+/// threshold. For a multisig key, they must instead reach at least the threshold together with the
+/// outside cosigners.
 fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Refusal> {
     let distinct: BTreeSet<_> = attempt.signers.iter().collect();
     let are_participants = attempt.signers.iter().all(|id| key.index_of(*id).is_some());

@@ -3,7 +3,7 @@
 //!
 //! Roles determine what a user or service account may do, and groups determine which quorums an
 //! approver counts toward. An *auto-approver* is software enrolled as an approver. An *observer* is
-//! a service account that attests on-chain facts from its own nodes.
+//! a service account that attests the log's claims about a chain, using its own nodes.
 
 use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
 use crate::{

@@ -77,7 +77,7 @@ events! {
     /// So many approvers rejected the proposal that its quorum can no longer be reached.
     pub struct Rejected = "proposal.rejected" {}
 
-    /// The proposal wasn't approved in time, or wasn't carried out before its approval lapsed.
+    /// The proposal wasn't approved in time, or wasn't carried out before its approval expired.
     pub struct Expired = "proposal.expired" {}
 
     /// The initiator withdrew the proposal.

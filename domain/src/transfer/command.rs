@@ -39,8 +39,8 @@ pub enum Command {
     },
     /// Ends the transfer because its proposal expired or can no longer reach its quorum.
     Expire,
-    /// Stops the transfer before its first attempt. The caller has checked that the user has the
-    /// required officer role.
+    /// Stops the transfer before its first attempt. The caller has checked that the user is a
+    /// security officer.
     Stop(Stopped),
     /// Adds a payment attempt: the first transaction, or a replacement.
     Authorize(AttemptAuthorized),

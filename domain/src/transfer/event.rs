@@ -237,7 +237,7 @@ events! {
     /// The proposal expired, or could no longer reach its quorum.
     pub struct Expired = "transfer.expired" {}
 
-    /// A user with an officer role stopped the transfer before its first attempt.
+    /// A security officer stopped the transfer before its first attempt.
     pub struct Stopped = "transfer.stopped" {
         /// The user who stopped it.
         pub user: UserId,

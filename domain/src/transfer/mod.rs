@@ -83,7 +83,7 @@ pub enum ClosedTransfer {
     Confirmed,
     /// A cancellation transaction is confirmed on chain.
     CanceledOnChain,
-    /// A user with an officer role stopped it.
+    /// A security officer stopped it.
     Stopped,
 }
 

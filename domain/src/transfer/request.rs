@@ -1,8 +1,9 @@
 //! [`TransferRequest`]: what a transfer is to pay and how it was authorized.
 //!
 //! It is built from the transfer's first event and carried through every open state, updated when
-//! the transfer is approved, batched or has its max fee raised. An *automatic* transfer is one that
-//! the server starts without approval: a batch, or any internal transfer except a refill.
+//! the transfer is approved, batched or has its max fee raised. An *automatic* transfer is any
+//! internal transfer except a refill: the server starts it without approval. A batch has no
+//! approval of its own either, but is not automatic, because each of its members needs one.
 
 use super::{
     AttemptAuthorized, BatchRole, Canceled, InternalTransfer, Requested, TransferEvent,
@@ -18,15 +19,15 @@ use serde::{Deserialize, Serialize};
 pub struct TransferRequest {
     /// What is to be paid, with the current max fee.
     pub intent: Intent,
-    /// The user who requested it. `None` for an automatic transfer.
+    /// The user who requested it. `None` for an automatic transfer or a batch.
     pub initiator: Option<UserId>,
-    /// The proposal on which approvers vote. `None` for an automatic transfer, or if the policy
-    /// denied the request.
+    /// The proposal on which approvers vote. `None` for an automatic transfer or a batch, and if
+    /// the policy denied the request.
     pub proposal: Option<ProposalId>,
-    /// When it was requested, by the server's clock. `None` for an automatic transfer, for which no
-    /// policy rules are evaluated.
+    /// When it was requested, by the server's clock. `None` for an automatic transfer or a batch,
+    /// for which no policy rules are evaluated.
     pub at: Option<Timestamp>,
-    /// The client that owns the paying account. `None` for an automatic transfer.
+    /// The client that owns the paying account. `None` for an automatic transfer or a batch.
     pub client: Option<ClientId>,
     /// The deadline for compliance screening. `None` if the policy requires no screening.
     pub cleared_until: Option<Timestamp>,
@@ -46,7 +47,7 @@ pub struct TransferRequest {
 }
 
 impl TransferRequest {
-    /// Creates the request of an automatic transfer.
+    /// Creates the request of an automatic transfer or a batch.
     pub(super) const fn without_initiator(intent: Intent) -> Self {
         Self {
             initiator: None,

@@ -8,7 +8,7 @@ use crate::read::ReadError;
 /// The reason why a log could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has this log open for writing.
+    /// Unavailable: another process has this log open for writing.
     #[error("another process has this log open for writing: it holds the lock on {path}")]
     Locked {
         /// The lock file for SQLite, or a description of the database for a database server.

@@ -85,7 +85,7 @@ fn is_past(began_at: Timestamp, now: Timestamp) -> bool {
 }
 
 /// Returns a lower bound on the true time. This signer's clock may temporarily be far ahead, but
-/// entries are never postdated.
+/// entries aren't expected to be postdated.
 fn earliest_now(recorded: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
     recorded.time.min(now)
 }

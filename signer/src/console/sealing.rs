@@ -69,7 +69,7 @@ fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
     if let (Some(old), Some(new)) = (&from.hsm, &to.hsm)
         && (old.module != new.module || old.label != new.label)
     {
-        return Err("name two HSMs: change to a passphrase first, then to the other HSM".into());
+        return Err("name two tokens: change to a passphrase first, then to the other token".into());
     }
     if let (Some(old), Some(new)) = (&from.vault, &to.vault)
         && old.address != new.address

@@ -240,8 +240,8 @@ impl Signer {
             describe_request(request),
             describe_response(&response)
         ))?;
-        // Omit transient failures, so that the request can be retried right away, for example once
-        // the HSM is connected.
+        // Omit transient failures, so that the request can be retried in another session the same
+        // day, for example once the HSM is connected.
         Ok(Some(response)
             .filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
     }

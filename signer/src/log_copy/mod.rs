@@ -39,14 +39,15 @@ pub enum LogCopyError {
     /// An entry couldn't be read or written in the export format.
     #[error(transparent)]
     Export(#[from] ExportError),
-    /// The copy ends before the acknowledged head: it was lost or replaced with an older one.
+    /// Corrupt: the copy ends before the acknowledged head, so it was lost or replaced with an
+    /// older one.
     #[error(
         "the log copy ends at entry {}, but the journal acknowledged {}: don't use either, and ask \
          an operator",
         actual.position, acknowledged.position
     )]
     Short { actual: Head, acknowledged: Head },
-    /// The copy differs at the acknowledged head, so it belongs to a different log.
+    /// Corrupt: the copy differs at the acknowledged head, so it belongs to a different log.
     #[error(
         "the log copy has leaf {} at entry {}, but the journal acknowledged {}",
         actual.leaf, actual.position, acknowledged.leaf

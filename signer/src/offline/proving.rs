@@ -1,8 +1,8 @@
 //! Parses the proof-of-possession message that a standalone cosigner receives as a file.
 //!
-//! Signing this message shows that the cosigner still holds its key. The parser rebuilds the
-//! message from its fields and requires it to match the file, so the cosigner can't be tricked into
-//! signing any other text.
+//! Signing this message shows that the cosigner holds its key. The parser rebuilds the message from
+//! its fields and requires it to match the file, so the cosigner can't be tricked into signing any
+//! other text.
 
 use std::str::FromStr;
 

@@ -1,10 +1,11 @@
 //! The signer's durable record of what it may have signed or cosigned, kept in its
 //! [`crate::journal`].
 //!
-//! This prevents double payments even if the log is rolled back. An *attempt* (one candidate
-//! transaction of a transfer) is recorded before any key is used, and is tracked while its transfer
-//! is unfinished. A second attempt of the transfer is accepted only if at most one of the two can
-//! take effect on chain. An *abstention* is a promise never to sign a transfer's payment.
+//! It keeps this signer from paying a transfer twice, even if the log is rolled back. An *attempt*
+//! (one candidate transaction of a transfer) is recorded durably before any key is used, and is
+//! tracked while its transfer is unfinished. A second attempt of the transfer is accepted only if
+//! at most one of the two can take effect on chain. An *abstention* is a promise never to sign a
+//! transfer's payment.
 //!
 //! The journal also records the *acknowledged* head, which the log copy must reach. With it go
 //! periodic *marks*, each stating that all entries up to a position had arrived by a given time

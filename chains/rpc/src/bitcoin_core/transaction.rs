@@ -115,7 +115,7 @@ pub(super) async fn resolve_source_addresses(
     Ok(())
 }
 
-/// Fetches a transaction's outputs from the node's index. Returns none if it is missing or
+/// Fetches a transaction's outputs from the node's index. The list is empty if it is missing or
 /// unparsable, because one malformed transaction must not block scanning.
 async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
     match node.rpc.request::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {

@@ -3,7 +3,8 @@
 //! It talks to the *gate* (`strongroom-lightning-gate`), the service in front of our own Lightning
 //! node, which executes signed instructions (*orders* in its API). The gate numbers every event
 //! that changes the node's funds: a payment received or an instruction completed. This client
-//! presents each event as a block, and each instruction as a transaction.
+//! presents each event as a block, and each instruction as a transaction. Events are numbered from
+//! 1, so height 0 is a synthetic, empty genesis block ([`beginning`]).
 
 use crate::{
     BroadcastOutcome, BroadcastRejection, ChainNode, Endpoint, NodeError, RejectionReason,
@@ -134,6 +135,9 @@ impl ChainNode for LightningNode {
                 return Ok(Some(payments.into_block(beginning(), None)));
             }
             let Some(event) = self.event(height).await? else { return Ok(None) };
+            // `arrival` is the incoming payment, or `None` if the event is a completed instruction.
+            // `place` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
+            // an on-chain payment to the node.
             if let Some(GateDeposit { to, amount, place }) = event.arrival
                 && (payments.is_ours)(&to)
             {
@@ -190,6 +194,8 @@ impl ChainNode for LightningNode {
                     Some(PendingReason { reason, action })
                 }
                 InstructionProgress::Done { .. } => {
+                    // The gate has completed the instruction. The transfer remains pending only
+                    // until the server records its confirmation in the event log.
                     let reason = "the node has done it, and the log notes it next".to_owned();
                     Some(PendingReason { reason, action: None })
                 }
@@ -229,6 +235,8 @@ impl ChainNode for LightningNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+        // `holdings` makes just two requests, so there is no progress to measure. `None` would mean
+        // that no scan is running, and the caller would soon stop waiting for the result.
         Box::pin(async { Ok(Some(0)) })
     }
 }

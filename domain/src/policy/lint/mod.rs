@@ -88,8 +88,8 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
 /// Finds networks whose deposits rest on the server's word alone, and observer rules that skip
 /// small deposits or have no spare observer.
 ///
-/// An observer independently attests on-chain facts. `enrolled` is the number of observers in the
-/// governance configuration, if known.
+/// An observer independently attests the log's claims about a chain. `enrolled` is the number of
+/// observers in the governance configuration, if known.
 pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
     let mut findings = Vec::new();
     // A value threshold leaves only small deposits unobserved, so the network still counts as

@@ -131,12 +131,14 @@ macro_rules! rules {
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
         pub enum RuleEffect {
             $(
-            /// A kind of rule that has no parameters.
-            #[serde(rename = $switch_id)] $Switch,
+                /// A kind of rule that has no parameters.
+                #[serde(rename = $switch_id)]
+                $Switch,
             )*
             $(
-            /// A kind of rule that is described by its parameter type.
-            #[serde(rename = $id)] $Rule($Rule),
+                /// A kind of rule that is described by its parameter type.
+                #[serde(rename = $id)]
+                $Rule($Rule),
             )*
         }
 
@@ -144,12 +146,14 @@ macro_rules! rules {
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
         pub enum EffectKind {
             $(
-            /// The kind of the [`RuleEffect`] variant with the same name.
-            #[serde(rename = $switch_id)] $Switch,
+                /// The kind of the [`RuleEffect`] variant with the same name.
+                #[serde(rename = $switch_id)]
+                $Switch,
             )*
             $(
-            /// The kind of the [`RuleEffect`] variant with the same name.
-            #[serde(rename = $id)] $Rule,
+                /// The kind of the [`RuleEffect`] variant with the same name.
+                #[serde(rename = $id)]
+                $Rule,
             )*
         }
 

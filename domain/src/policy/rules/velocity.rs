@@ -91,8 +91,9 @@ impl RuleKind for Velocity {
         };
         let usage = case.facts.usage;
         let request_number = usage.number(intent.transfer);
-        // If a signer doesn't trust a request's timestamp, it counts the request from the time it
-        // first knew of it. Otherwise backdating could move a request out of the window.
+        // If a signer doesn't trust a request's timestamp, it counts the request from the earliest
+        // time at which it is known to have existed. Otherwise backdating could move a request out
+        // of the window.
         let counted_late = case
             .facts
             .late

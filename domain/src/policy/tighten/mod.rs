@@ -56,7 +56,9 @@ impl Policy {
         Ok(())
     }
 
-    /// Compares everything except the rules.
+    /// Compares everything except the rules. Tokens can't be removed or redefined, because
+    /// `ActiveGovernance::check_next_policy` calls [`Self::check_keeps_tokens`] for every new
+    /// policy.
     fn settings_tighten(&self, old: &Self) -> Result<(), Refusal> {
         self.allowlist_tightens(old)?;
         self.networks_tighten(old)?;

@@ -17,7 +17,7 @@ use crate::{
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
 
-/// A proposal to attest an on-chain fact manually.
+/// A proposal to confirm an attested fact manually.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmOnChain {

@@ -79,8 +79,9 @@ macro_rules! proposal_kinds {
         #[serde(deny_unknown_fields)]
         pub enum Subject {
             $(
-            /// A kind of proposal, described by the type that it holds.
-            #[serde(rename = $name)] $variant($question),
+                /// A kind of proposal, described by the type that it holds.
+                #[serde(rename = $name)]
+                $variant($question),
             )*
         }
 

@@ -4,7 +4,7 @@
 //! although a failover would lose the commit. The only sign is a warning (see `SyncRepWaitForLSN`
 //! in its `syncrep.c`). sqlx exposes warnings only through `tracing`, so the log's writer and the
 //! key-value store run each commit under a dedicated subscriber. Warnings may be localized, so any
-//! warning fails the commit.
+//! warning is reported as an error, although the commit has taken effect on the primary.
 
 use std::cell::Cell;
 use std::fmt::Debug;

@@ -324,7 +324,7 @@ impl From<sqlx::Error> for OpenError {
         match sqlstate(&error).as_deref() {
             // An operator must fix the credentials, the role's privileges or the database name.
             Some("28000" | "28P01" | "3D000" | "42501" | "42704") => {
-                Self::Refused(format!("PostgreSQL denied access: {error}"))
+                Self::Refused(format!("PostgreSQL refused the session: {error}"))
             }
             // protocol_violation: a pooler rejected `DIRECT` as an "unsupported startup parameter".
             Some("08P01") => Self::Refused(format!("{NOT_DIRECT}: {error}")),

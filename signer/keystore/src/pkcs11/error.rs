@@ -22,7 +22,7 @@ pub enum HsmError {
     #[error("can't load the PKCS#11 module {}: {what}", path.display())]
     Module { path: PathBuf, what: String },
     /// This process already has an HSM open.
-    #[error("a process can only use one HSM: run a separate signer for each HSM")]
+    #[error("a process can only use one PKCS#11 token: run a separate signer for each")]
     SecondToken,
     /// No PKCS#11 token matches the configured label and serial number.
     #[error("no token has the label \"{label}\": there are {labels:?}")]

@@ -7,13 +7,13 @@
 //!
 //! ```
 //! use clap::Parser as _;
-//! use strongroom_cli::{CliArguments, Say};
+//! use strongroom_cli::{CliArguments, CliOutput};
 //!
 //! // Checks that a policy decides as the examples beside it expect.
 //! let policy = "src/policy_file/tests/full.toml";
 //! let arguments = CliArguments::try_parse_from(["strongroom", "policy", "test", policy])?;
 //! let mut response = Vec::new();
-//! arguments.run(&mut Say::to(&mut response))?;
+//! arguments.run(&mut CliOutput::to(&mut response))?;
 //! assert!(String::from_utf8(response)?.contains("all met"));
 //! # Ok::<(), anyhow::Error>(())
 //! ```

@@ -6,7 +6,7 @@
 //! ```
 //! # use std::{fs::File, io::BufReader};
 //! use std::{sync::Arc, time::Duration};
-//! # use strongroom_eventlog::export::Reader;
+//! # use strongroom_eventlog::export::ExportReader;
 //! use strongroom_projections::{Filter, Page, Projections, SIGNERS};
 //! # use strongroom_store::{Append, AppendLog as _};
 //! # use strongroom_store_testkit::MemoryLog;
@@ -15,7 +15,8 @@
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let log = Arc::new(MemoryLog::default());
-//! # let export = Reader::new(BufReader::new(File::open("../signer/tests/life/log.jsonl")?));
+//! # let file = File::open("../signer/tests/life/log.jsonl")?;
+//! # let export = ExportReader::new(BufReader::new(file));
 //! # let entries = export.take(1).collect::<Result<Vec<_>, _>>()?;
 //! # log.append(Append { entries, idempotency: None }).await?;
 //! # let directory = tempfile::tempdir()?;

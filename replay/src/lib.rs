@@ -15,7 +15,7 @@
 //! let verdict = verify_all(source, Expected::default())?;
 //! assert_eq!(verdict.whole.entries, 1);
 //!
-//! let changed = export.replace("\"house\"", "\"other\"");
+//! let changed = export.replace("\"test-house\"", "\"other\"");
 //! let source = Source::reader(Box::new(Cursor::new(changed)));
 //! let finding = verify_all(source, Expected::default()).unwrap_err();
 //! assert_eq!(finding.fault, Fault::Altered);

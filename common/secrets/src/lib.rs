@@ -5,14 +5,14 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_secrets::{Existing, Sealer, Secret};
+//! use strongroom_secrets::{IfExists, Sealer, Secret};
 //!
 //! # let temporary = tempfile::tempdir()?;
 //! # let directory = temporary.path().join("data");
 //! let passphrase = Secret::new(b"correct horse battery staple".to_vec());
 //! let sealer = Sealer::create(&directory, &passphrase)?;
 //! let file = directory.join("key-1");
-//! sealer.seal_file(&file, "key:1", b"a private key", Existing::Keep)?;
+//! sealer.seal_file(&file, "key:1", b"a private key", IfExists::Keep)?;
 //!
 //! // After a restart:
 //! let sealer = Sealer::open(&directory, &passphrase)?;

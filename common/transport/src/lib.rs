@@ -6,16 +6,16 @@
 //!
 //! ```
 //! use strongroom_transport::codes::{AnimatedQr, Content, Scan};
-//! use strongroom_transport::{Inbox, encode};
+//! use strongroom_transport::{FrameDecoder, encode};
 //!
 //! // Over a connection, a message can arrive in parts.
 //! let bytes = encode(7, b"a request")?;
 //! let (first, second) = bytes.split_at(5);
-//! let mut inbox = Inbox::default();
-//! inbox.buffer().extend_from_slice(first);
-//! assert!(inbox.frames()?.is_empty());
-//! inbox.buffer().extend_from_slice(second);
-//! assert_eq!(inbox.frames()?[0].body, b"a request");
+//! let mut decoder = FrameDecoder::default();
+//! decoder.buffer().extend_from_slice(first);
+//! assert!(decoder.frames()?.is_empty());
+//! decoder.buffer().extend_from_slice(second);
+//! assert_eq!(decoder.frames()?[0].body, b"a request");
 //!
 //! // Without a connection, one host shows QR codes, and the other scans them.
 //! let mut codes = AnimatedQr::new(Content::Ours, b"a request")?;

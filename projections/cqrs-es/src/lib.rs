@@ -9,7 +9,8 @@
 //! use cqrs_es::{DomainEvent as _, EventEnvelope, View};
 //! use serde::{Deserialize, Serialize};
 //! use strongroom_cqrs_es::{Events, Ledger, domain::Position};
-//! # use strongroom_cqrs_es::domain::{Command, Event, Network, Recorded, Stream, account::Opened};
+//! # use strongroom_cqrs_es::domain::{Command, Event, Network, RecordedEntry, Stream};
+//! # use strongroom_cqrs_es::domain::account::Opened;
 //! # use strongroom_cqrs_es::store::{AppendLog as _, Head};
 //! # use strongroom_store_testkit::{MemoryLog, append_payloads};
 //!
@@ -28,7 +29,7 @@
 //! # let command = Command::VetoProposal { proposal: id.parse()?, user: id.parse()? };
 //! # let asset = Network::LITECOIN_REGTEST.native_asset();
 //! # let opened = Event::Account(Opened { client: id.parse()?, asset }.into());
-//! # let payload = Recorded::payload(&command, &[(Stream::Account(id.parse()?), opened)])?;
+//! # let payload = RecordedEntry::payload(&command, &[(Stream::Account(id.parse()?), opened)])?;
 //! # let log = MemoryLog::default();
 //! # log.append(append_payloads(Head::EMPTY, [payload])).await?;
 //! // `log` has one entry, which opened an account.

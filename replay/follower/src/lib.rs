@@ -9,7 +9,7 @@
 //! use strongroom_replay::Finding;
 //! use strongroom_secrets::read_secret_text;
 //! use strongroom_follower::{Client, CopyStorage, Follower, Identity, Verified};
-//! # use strongroom_eventlog::export::Pair;
+//! # use strongroom_eventlog::export::RawEntry;
 //!
 //! /// Prints the log instead of keeping it.
 //! struct Printer;
@@ -20,7 +20,7 @@
 //!         Ok(())
 //!     }
 //!     // The other functions have nothing to do.
-//! #     fn stored_entries(&mut self, _: u64) -> Result<Vec<Pair>, Finding> {
+//! #     fn stored_entries(&mut self, _: u64) -> Result<Vec<RawEntry>, Finding> {
 //! #         Ok(Vec::new())
 //! #     }
 //! #     fn unstored(&self) -> usize {

@@ -18,7 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 use strongroom_eventlog::{
     EntryRef, Payload,
-    export::{Pair, Reader},
+    export::{ExportReader, RawEntry},
     leaf_hash,
 };
 
@@ -58,7 +58,7 @@ pub(super) fn write_table(segment: &Path, table: &File) -> Result<(), ParquetErr
     let properties = WriterProperties::builder().set_compression(compression).build();
     let mut writer = SerializedFileWriter::new(table, schema, Arc::new(properties))?;
     let mut group = RowGroup::default();
-    for pair in Reader::new(BufReader::new(File::open(segment)?)) {
+    for pair in ExportReader::new(BufReader::new(File::open(segment)?)) {
         if group.bytes >= GROUP_BYTES {
             std::mem::take(&mut group).write(writer.next_row_group()?)?;
         }
@@ -70,7 +70,7 @@ pub(super) fn write_table(segment: &Path, table: &File) -> Result<(), ParquetErr
 
 impl RowGroup {
     /// Adds an entry's events. Fails if the entry is malformed.
-    fn push(&mut self, pair: &Pair) -> Result<(), ParquetError> {
+    fn push(&mut self, pair: &RawEntry) -> Result<(), ParquetError> {
         let refuse = |reason: &dyn ToString| ParquetError::General(reason.to_string());
         let entry = EntryRef::parse(&pair.entry).map_err(|error| refuse(&error))?;
         let payload = Payload::parse(&pair.payload).map_err(|error| refuse(&error))?;

@@ -578,7 +578,7 @@ impl Deployment {
                 self.networks.starknet().fund(&custody.address, amount);
             }
             FundsModel::AccountWithNonce => {
-                drop(self.networks.ethereum.fund(&custody.address, amount))
+                drop(self.networks.ethereum.fund(&custody.address, amount));
             }
             FundsModel::Utxo if custody.network == Emulator::NETWORK => {
                 self.networks.cardano().fund(&custody.address, amount, None);

@@ -53,7 +53,7 @@ pub(crate) fn write_if_due(directory: &Path, sealer: &Sealer, follower: &mut Fol
     match write(directory, sealer, follower) {
         Ok(()) => follower.snapshot_written(),
         Err(error) => {
-            tracing::warn!(%error, "can't write a snapshot; the next start will be slower")
+            tracing::warn!(%error, "can't write a snapshot; the next start will be slower");
         }
     }
 }

@@ -226,7 +226,7 @@ impl Networks {
             // A payment there is final at once.
             FundsModel::NodeBalance => {}
             FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
-                self.starknet().mine(blocks)
+                self.starknet().mine(blocks);
             }
             FundsModel::AccountWithNonce => self.ethereum.mine(blocks),
             FundsModel::Utxo => drop(self.utxo(network).mine(blocks)),

@@ -94,7 +94,7 @@ impl Cluster {
                     responses.push((signer, None));
                 }
                 Peer::InProcess(in_process) => {
-                    responses.push((signer, Some(in_process.respond(&body))))
+                    responses.push((signer, Some(in_process.respond(&body))));
                 }
             }
         }

@@ -253,7 +253,7 @@ impl SigningHistory {
                 JournalRecord::Banned(banned) => drop(index.banned.insert(banned)),
                 JournalRecord::Abstained(transfer) => drop(index.abstained.insert(transfer)),
                 JournalRecord::OfflineSessionCompleted(offline_session) => {
-                    index.offline_sessions.push(offline_session)
+                    index.offline_sessions.push(offline_session);
                 }
                 JournalRecord::MaybeSigned(maybe_signed) => index.keep(maybe_signed, true),
             }

@@ -137,14 +137,8 @@ impl Append {
                 expires_at: expiry(state, now),
             },
             Self::ProposeCancellation => {
-                let transfer = cast::transfer(0);
-                let excluded_by = None;
-                propose(
-                    state,
-                    cast::CANCEL_ON_CHAIN,
-                    CancelOnChain { transfer, excluded_by }.into(),
-                    now,
-                )
+                let cancel = CancelOnChain { transfer: cast::transfer(0), excluded_by: None };
+                propose(state, cast::CANCEL_ON_CHAIN, cancel.into(), now)
             }
             Self::ProposeLifting => {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
@@ -260,7 +254,7 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
     let confirmed = Confirmed {
         attempt,
         cpfp: None,
-        transaction: transaction.into(),
+        transaction,
         vout: 0,
         block: block(),
         paid: Amount::new(cast::AMOUNT),
@@ -274,7 +268,7 @@ fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
     let canceled_on_chain =
-        CanceledOnChain { attempt, transaction: transaction.into(), block: block(), fee };
+        CanceledOnChain { attempt, transaction, block: block(), fee };
     let transfer = cast::transfer(transfer);
     Some(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }

@@ -115,7 +115,7 @@ fn an_input_that_does_not_belong_to_the_wallet_is_refused() {
     };
     assert_eq!(read(foreign), Err(E::ForeignInput { input: 0 }));
     let old = |p: &mut Psbt| {
-        p.inputs[0].witness_utxo = Some(tx_out(100_000, Destination::P2wpkh([1; 20])))
+        p.inputs[0].witness_utxo = Some(tx_out(100_000, Destination::P2wpkh([1; 20])));
     };
     assert_eq!(read(old), Err(E::NotKeyPath { input: 0 }));
     assert_eq!(read(|p| p.inputs[0].tap_internal_key = None), Err(E::Incomplete { input: 0 }));

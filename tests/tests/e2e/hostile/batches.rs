@@ -67,7 +67,7 @@ fn a_batch_pays_exactly_its_members() {
     let wallet = cluster.create_wallet(NETWORK);
     let cases: [(&str, u128, Bend); 5] = [
         ("batch-pays-a-stranger", FEE, |withdrawals| {
-            withdrawals[1].destination = strange_address(NETWORK)
+            withdrawals[1].destination = strange_address(NETWORK);
         }),
         ("batch-pays-one-of-two-equal-members", FEE, |withdrawals| withdrawals.truncate(1)),
         ("batch-moves-money-between-members", FEE, |withdrawals| {

@@ -185,13 +185,13 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
             rotation_transfer.intent.destination = wallets.other.address(CHANGE);
         }),
         ("rotation-transfer-above-the-max-fee", |rotation_transfer, _| {
-            rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1)
+            rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1);
         }),
         ("rotation-transfer-that-costs-more-than-a-twentieth", |rotation_transfer, _| {
             rotation_transfer.intent.max_fee = Amount::new(MAX_FEE);
         }),
         ("rotation-transfer-at-a-clients-cost", |rotation_transfer, wallets| {
-            rotation_transfer.intent.account = wallets.other.account
+            rotation_transfer.intent.account = wallets.other.account;
         }),
         ("rotation-transfer-of-more-than-there-is", |rotation_transfer, _| {
             rotation_transfer.intent.amount =

@@ -299,7 +299,7 @@ fn account_replacements_are_read_by(signer: usize) {
                     assert!(
                         matches!(response, SignerResponse::Signatures { .. }),
                         "{name}: {response:?}"
-                    )
+                    );
                 }
             }
         }

@@ -39,3 +39,10 @@ pub struct Corrupt {
     /// The event's type, such as `account.posted`.
     pub event: &'static str,
 }
+
+/// An event doesn't fit the part of an aggregate that it is applied to: something that it refers to
+/// is missing or already present, or an amount would overflow or underflow.
+///
+/// [`Aggregate::evolve`] reports this as [`Corrupt`], which names the aggregate and the event.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct EventMisfit;

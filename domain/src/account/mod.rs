@@ -13,7 +13,7 @@ pub use event::*;
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Refusal,
-    Timestamp, TransferId, WalletId, freeze::check_reason,
+    Timestamp, TransferId, WalletId, aggregate::EventMisfit, freeze::check_reason,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
@@ -329,13 +329,13 @@ impl ActiveAccount {
             .ok_or_else(|| Refusal::new(ErrorCode::HoldState, "this transfer has no hold"))
     }
 
-    /// Applies an event. Returns `None` if it is impossible in this state, which means that the log
-    /// is corrupt.
-    fn evolve(&mut self, event: &AccountEvent) -> Option<()> {
+    /// Applies an event. Fails if it is impossible in this state, which means that the log is
+    /// corrupt.
+    fn evolve(&mut self, event: &AccountEvent) -> Result<(), EventMisfit> {
         let restrictions = self.restrictions.get_or_insert_default();
         let mut entries: &[JournalEntry] = &[];
         match event {
-            AccountEvent::Opened(_) => return None,
+            AccountEvent::Opened(_) => return Err(EventMisfit),
             AccountEvent::Restricted(restricted) => {
                 restrictions.only_to = Some(restricted.only_to.clone());
             }
@@ -355,32 +355,44 @@ impl ActiveAccount {
         let overdraft = &mut restrictions.overdraft;
         for entry in entries {
             match entry.debit {
-                LedgerAccount::Client(_) => self.total = self.total.checked_sub(entry.amount)?,
-                LedgerAccount::Overdraft(_) => *overdraft = overdraft.checked_add(entry.amount)?,
+                LedgerAccount::Client(_) => {
+                    self.total = self.total.checked_sub(entry.amount).ok_or(EventMisfit)?;
+                }
+                LedgerAccount::Overdraft(_) => {
+                    *overdraft = overdraft.checked_add(entry.amount).ok_or(EventMisfit)?;
+                }
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
             match entry.credit {
-                LedgerAccount::Client(_) => self.total = self.total.checked_add(entry.amount)?,
-                LedgerAccount::Overdraft(_) => *overdraft = overdraft.checked_sub(entry.amount)?,
+                LedgerAccount::Client(_) => {
+                    self.total = self.total.checked_add(entry.amount).ok_or(EventMisfit)?;
+                }
+                LedgerAccount::Overdraft(_) => {
+                    *overdraft = overdraft.checked_sub(entry.amount).ok_or(EventMisfit)?;
+                }
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
         }
         self.restrictions.take_if(|restrictions| **restrictions == UNRESTRICTED);
-        Some(())
+        Ok(())
     }
 }
 
 impl Restrictions {
-    /// Returns `None` if the transfer already has a hold, or on overflow.
-    fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Option<()> {
-        self.locked = self.locked.checked_add(amount)?;
-        self.holds.insert(transfer, amount).is_none().then_some(())
+    /// Fails if the transfer already has a hold, or on overflow.
+    fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Result<(), EventMisfit> {
+        self.locked = self.locked.checked_add(amount).ok_or(EventMisfit)?;
+        if self.holds.insert(transfer, amount).is_some() {
+            return Err(EventMisfit);
+        }
+        Ok(())
     }
 
-    /// Returns `None` if the transfer has no hold.
-    fn remove_hold(&mut self, transfer: TransferId) -> Option<()> {
-        self.locked = self.locked.checked_sub(self.holds.remove(&transfer)?)?;
-        Some(())
+    /// Fails if the transfer has no hold.
+    fn remove_hold(&mut self, transfer: TransferId) -> Result<(), EventMisfit> {
+        let hold = self.holds.remove(&transfer).ok_or(EventMisfit)?;
+        self.locked = self.locked.checked_sub(hold).ok_or(EventMisfit)?;
+        Ok(())
     }
 }
 
@@ -466,7 +478,7 @@ impl Aggregate for Account {
                     Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
             }
             (None, _) => return Err(corrupt("unknown")),
-            (Some(account), _) => account.evolve(event).ok_or_else(|| corrupt("open"))?,
+            (Some(account), _) => account.evolve(event).map_err(|_| corrupt("open"))?,
         }
         Ok(())
     }

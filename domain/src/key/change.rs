@@ -14,7 +14,7 @@ use super::{
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
     keygen::publish_round,
 };
-use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId};
+use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId, aggregate::EventMisfit};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -249,8 +249,8 @@ impl ActiveKey {
     }
 
     /// Applies an event about share changes or backups, which are valid for quarantined keys too.
-    /// Returns `None` if the event does not fit the state, which means that the log is corrupt.
-    pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Option<()> {
+    /// Fails if the event does not fit the state, which means that the log is corrupt.
+    pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Result<(), EventMisfit> {
         use KeyEvent as E;
         match (&mut self.change, event) {
             (_, E::BackedUp(backed_up)) => {
@@ -283,13 +283,13 @@ impl ActiveKey {
             (Some(change), E::ChangeFailed(failed)) if change.epoch == failed.epoch => {
                 self.change = None;
             }
-            (_, _) => return None,
+            (_, _) => return Err(EventMisfit),
         }
-        Some(())
+        Ok(())
     }
 
-    fn begin_change(&mut self, requested: &ChangeRequested) -> Option<()> {
-        let participants = requested.change.participants_after(self).ok()?;
+    fn begin_change(&mut self, requested: &ChangeRequested) -> Result<(), EventMisfit> {
+        let participants = requested.change.participants_after(self).map_err(|_| EventMisfit)?;
         self.epochs_asked = requested.epoch;
         self.change = Some(ShareChange {
             request: requested.change.clone(),
@@ -301,19 +301,21 @@ impl ActiveKey {
             rounds: BTreeMap::new(),
             confirmed: BTreeMap::new(),
         });
-        Some(())
+        Ok(())
     }
 
-    /// Switches to the new epoch's shares. Returns `None` if the event does not match the pending
-    /// change.
-    fn advance(&mut self, advanced: &EpochAdvanced) -> Option<()> {
-        let change = self.change.take()?;
+    /// Switches to the new epoch's shares. Fails if the event does not match the pending change.
+    fn advance(&mut self, advanced: &EpochAdvanced) -> Result<(), EventMisfit> {
+        let change = self.change.take().ok_or(EventMisfit)?;
         let before = std::mem::replace(&mut self.participants, advanced.participants.clone());
         self.former.insert(self.epoch, before);
         self.epoch = advanced.epoch;
         self.public_package = advanced.public_package.clone();
-        (change.epoch == advanced.epoch && change.participants == advanced.participants)
-            .then_some(())
+        if change.epoch == advanced.epoch && change.participants == advanced.participants {
+            Ok(())
+        } else {
+            Err(EventMisfit)
+        }
     }
 }
 

@@ -311,11 +311,11 @@ impl Aggregate for Key {
             (Self::Active(active), E::Quarantined(_) | E::Halted(_)) => Self::Quarantined(active),
             (Self::Quarantined(active), E::Released(_)) => Self::Active(active),
             (Self::Active(mut active), event) => {
-                active.evolve_shares(event).ok_or_else(corrupt)?;
+                active.evolve_shares(event).map_err(|_| corrupt())?;
                 Self::Active(active)
             }
             (Self::Quarantined(mut active), event) => {
-                active.evolve_shares(event).ok_or_else(corrupt)?;
+                active.evolve_shares(event).map_err(|_| corrupt())?;
                 Self::Quarantined(active)
             }
             (_, _) => return Err(corrupt()),

@@ -25,6 +25,7 @@ use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
     Position, ProposalId, Refusal, Timestamp, Tokens, UserId, WalletId,
     account::ActiveAccount,
+    aggregate::EventMisfit,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
     wallet::Wallet,
@@ -244,20 +245,20 @@ impl Reserve {
         self.signature.is_some()
     }
 
-    /// Records the on-chain balances. Returns `None` if an asset is missing, which means that the
-    /// log is corrupt.
+    /// Records the on-chain balances. Fails if an asset is missing, which means that the log is
+    /// corrupt.
     fn record_on_chain(
         &mut self,
         block: &BlockRef,
         on_chain: &BTreeMap<Asset, OnChain>,
-    ) -> Option<()> {
+    ) -> Result<(), EventMisfit> {
         for held in &mut self.assets {
-            let OnChain { chain, missing } = *on_chain.get(&held.asset)?;
+            let OnChain { chain, missing } = *on_chain.get(&held.asset).ok_or(EventMisfit)?;
             held.chain = chain;
             held.missing = missing;
         }
         self.block = Some(block.clone());
-        Some(())
+        Ok(())
     }
 }
 
@@ -484,7 +485,7 @@ impl Aggregate for Reserves {
             (Some(epoch), E::Counted(counted)) => {
                 for (id, on_chain) in &counted.wallets {
                     let reserve = epoch.wallets.get_mut(id).ok_or_else(corrupt)?;
-                    reserve.record_on_chain(&counted.block, on_chain).ok_or_else(corrupt)?;
+                    reserve.record_on_chain(&counted.block, on_chain).map_err(|_| corrupt())?;
                 }
             }
             (Some(epoch), E::Proven(proven)) => {

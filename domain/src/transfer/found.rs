@@ -9,7 +9,7 @@ use super::{
     AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{ErrorCode, Refusal};
+use crate::{ErrorCode, Refusal, aggregate::EventMisfit};
 use serde::{Deserialize, Serialize};
 
 /// An attempt that was replaced before the log recorded it as signed.
@@ -24,26 +24,28 @@ pub struct SupersededAttempt {
 }
 
 impl Attempts {
-    /// Applies [`AttemptFound`]. Returns `None` if the event doesn't fit, which means the log is
-    /// corrupt.
-    pub(super) fn record_found(&mut self, found: &AttemptFound) -> Option<()> {
+    /// Applies [`AttemptFound`]. Fails if the event doesn't fit, which means the log is corrupt.
+    pub(super) fn record_found(&mut self, found: &AttemptFound) -> Result<(), EventMisfit> {
         let AttemptFound { attempt, raw, transaction } = found.clone();
         let is_recorded = |earlier: &SignedAttempt| earlier.signed.transaction == transaction;
         if self.complete.get(&attempt).is_some_and(is_recorded) {
-            return None;
+            return Err(EventMisfit);
         }
         let recorded = self.complete.remove(&attempt);
         let (returns, authorized) = match (self.superseded.remove(&attempt), recorded) {
             (Some(superseded), _) => (superseded.returns, superseded.authorized),
             (None, Some(recorded)) => (recorded.returns, recorded.authorized),
-            (None, None) => return None,
+            (None, None) => return Err(EventMisfit),
         };
         let signed = AttemptSigned { attempt, raw, transaction };
         if let Some(current) = self.signed.as_mut().filter(|signed| signed.attempt == attempt) {
             current.clone_from(&signed);
         }
         let complete = SignedAttempt { returns, authorized, signed, is_late: true };
-        self.complete.insert(attempt, complete).is_none().then_some(())
+        if self.complete.insert(attempt, complete).is_some() {
+            return Err(EventMisfit);
+        }
+        Ok(())
     }
 
     /// Decides whether to record a transaction found on the network. The caller has verified that

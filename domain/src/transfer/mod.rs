@@ -379,7 +379,7 @@ impl Aggregate for Transfer {
                 attempts.refused.clear();
             }
             (Some(attempts), E::AttemptFound(attempt)) => {
-                attempts.record_found(attempt).ok_or(corrupt)?;
+                attempts.record_found(attempt).map_err(|_| corrupt)?;
             }
             (Some(_), _) => *self = std::mem::take(self).after_attempt(event).ok_or(corrupt)?,
             (None, _) => *self = std::mem::take(self).after(event, time).ok_or(corrupt)?,

@@ -12,7 +12,10 @@ use super::{
     },
     funds::SpentFunds,
 };
-use crate::{AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId};
+use crate::{
+    AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId,
+    aggregate::EventMisfit,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
@@ -111,29 +114,31 @@ impl AssetBalance {
     }
 
     /// Credits `amount`, covering any deficit in `missing` first.
-    fn grow(&mut self, amount: Amount) -> Option<()> {
+    fn grow(&mut self, amount: Amount) -> Result<(), EventMisfit> {
         let covered = amount.min(self.missing);
-        self.missing = self.missing.checked_sub(covered)?;
-        self.amount = self.amount.checked_add(amount.checked_sub(covered)?)?;
-        Some(())
+        self.missing = self.missing.checked_sub(covered).ok_or(EventMisfit)?;
+        let rest = amount.checked_sub(covered).ok_or(EventMisfit)?;
+        self.amount = self.amount.checked_add(rest).ok_or(EventMisfit)?;
+        Ok(())
     }
 
     /// Debits `amount`. Whatever exceeds the balance is added to `missing`.
-    fn shrink(&mut self, amount: Amount) -> Option<()> {
+    fn shrink(&mut self, amount: Amount) -> Result<(), EventMisfit> {
         let available = amount.min(self.amount);
-        self.amount = self.amount.checked_sub(available)?;
-        self.missing = self.missing.checked_add(amount.checked_sub(available)?)?;
-        Some(())
+        self.amount = self.amount.checked_sub(available).ok_or(EventMisfit)?;
+        let rest = amount.checked_sub(available).ok_or(EventMisfit)?;
+        self.missing = self.missing.checked_add(rest).ok_or(EventMisfit)?;
+        Ok(())
     }
 
-    fn reserve(&mut self, amount: Amount) -> Option<()> {
-        self.held = self.held.checked_add(amount)?;
-        Some(())
+    fn reserve(&mut self, amount: Amount) -> Result<(), EventMisfit> {
+        self.held = self.held.checked_add(amount).ok_or(EventMisfit)?;
+        Ok(())
     }
 
-    fn release(&mut self, amount: Amount) -> Option<()> {
-        self.held = self.held.checked_sub(amount)?;
-        Some(())
+    fn release(&mut self, amount: Amount) -> Result<(), EventMisfit> {
+        self.held = self.held.checked_sub(amount).ok_or(EventMisfit)?;
+        Ok(())
     }
 }
 
@@ -149,16 +154,16 @@ impl ChainAccount {
         self.released.first().copied().unwrap_or(self.next_nonce)
     }
 
-    /// Marks a nonce as reserved. Returns `None` if it is neither released nor next, which means
-    /// the log is corrupt.
-    fn take_nonce(&mut self, nonce: u64) -> Option<()> {
+    /// Marks a nonce as reserved. Fails if it is neither released nor next, which means the log is
+    /// corrupt.
+    fn take_nonce(&mut self, nonce: u64) -> Result<(), EventMisfit> {
         if !self.released.remove(&nonce) {
             if nonce != self.next_nonce {
-                return None;
+                return Err(EventMisfit);
             }
-            self.next_nonce = self.next_nonce.checked_add(1)?;
+            self.next_nonce = self.next_nonce.checked_add(1).ok_or(EventMisfit)?;
         }
-        Some(())
+        Ok(())
     }
 }
 
@@ -233,21 +238,21 @@ impl Balance {
         self.addresses.entry(address.index).or_default()
     }
 
-    /// Applies `change` to one balance and updates the wallet-wide totals. Returns `None` if the
-    /// change fails, which means the log is corrupt.
+    /// Applies `change` to one balance and updates the wallet-wide totals. Fails if the change
+    /// does, which means the log is corrupt.
     fn change(
         &mut self,
         at: AddressPath,
         asset: Asset,
-        change: impl FnOnce(&mut AssetBalance) -> Option<()>,
-    ) -> Option<()> {
+        change: impl FnOnce(&mut AssetBalance) -> Result<(), EventMisfit>,
+    ) -> Result<(), EventMisfit> {
         let balance = self.account(at).assets.entry(asset).or_default();
         let before = *balance;
         change(balance)?;
         let after = *balance;
         let everywhere = self.everywhere.entry(asset).or_default();
-        everywhere.total =
-            everywhere.total.checked_sub(before.amount)?.checked_add(after.amount)?;
+        let elsewhere = everywhere.total.checked_sub(before.amount).ok_or(EventMisfit)?;
+        everywhere.total = elsewhere.checked_add(after.amount).ok_or(EventMisfit)?;
         everywhere.free.remove(&(Reverse(before.free()), at.index));
         if !after.free().is_zero() {
             everywhere.free.insert((Reverse(after.free()), at.index));
@@ -255,34 +260,40 @@ impl Balance {
         if everywhere.total.is_zero() {
             self.everywhere.remove(&asset);
         }
-        Some(())
+        Ok(())
     }
 
-    /// Applies `change` for each asset in `sums`, at the address that pays that asset. Returns
-    /// `None` if any change fails, which means the log is corrupt.
+    /// Applies `change` for each asset in `sums`, at the address that pays that asset. Fails if any
+    /// change does, which means the log is corrupt.
     fn change_sums(
         &mut self,
         reservation: &Reservation,
         sums: &AssetAmounts,
-        change: impl Fn(&mut AssetBalance, Amount) -> Option<()>,
-    ) -> Option<()> {
+        change: impl Fn(&mut AssetBalance, Amount) -> Result<(), EventMisfit>,
+    ) -> Result<(), EventMisfit> {
         sums.iter().try_for_each(|(asset, sum)| {
             self.change(reservation.payer(*asset), *asset, |balance| change(balance, *sum))
         })
     }
 
-    /// Removes a transfer's reservation. Returns `None` if it has none, which means the log is
-    /// corrupt.
-    fn release(&mut self, transfer: TransferId) -> Option<Reservation> {
-        let reservation = self.reserved.remove(&transfer)?;
+    /// Removes a transfer's reservation. Fails if it has none, which means the log is corrupt.
+    fn release(&mut self, transfer: TransferId) -> Result<Reservation, EventMisfit> {
+        let reservation = self.reserved.remove(&transfer).ok_or(EventMisfit)?;
         self.change_sums(&reservation, &reservation.sums, AssetBalance::release)?;
-        Some(reservation)
+        Ok(reservation)
     }
 
-    /// Returns `None` if the transfer already has a reservation, which means the log is corrupt.
-    fn add_reservation(&mut self, transfer: TransferId, reservation: Reservation) -> Option<()> {
+    /// Fails if the transfer already has a reservation, which means the log is corrupt.
+    fn add_reservation(
+        &mut self,
+        transfer: TransferId,
+        reservation: Reservation,
+    ) -> Result<(), EventMisfit> {
         self.change_sums(&reservation, &reservation.sums, AssetBalance::reserve)?;
-        self.reserved.insert(transfer, reservation).is_none().then_some(())
+        if self.reserved.insert(transfer, reservation).is_some() {
+            return Err(EventMisfit);
+        }
+        Ok(())
     }
 
     pub(super) fn receive(&self, received: FundsReceived) -> Result<Vec<WalletEvent>, Refusal> {
@@ -374,8 +385,8 @@ impl Balance {
         is_news.then(|| skipped.into()).into_iter().collect()
     }
 
-    /// Applies an event. Returns `None` if it doesn't fit, which means the log is corrupt.
-    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
+    /// Applies an event. Fails if it doesn't fit, which means the log is corrupt.
+    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
         use WalletEvent as E;
         match event {
             E::FundsReceived(FundsReceived { deposit, path, asset, amount }) => {
@@ -399,8 +410,9 @@ impl Balance {
             }
             E::BalanceReleased(BalanceReleased { transfer }) => {
                 let reservation = self.release(*transfer)?;
-                let Some(nonce) = reservation.account_nonce else { return Some(()) };
-                self.account(reservation.from).released.insert(nonce).then_some(())
+                let Some(nonce) = reservation.account_nonce else { return Ok(()) };
+                let is_new = self.account(reservation.from).released.insert(nonce);
+                if is_new { Ok(()) } else { Err(EventMisfit) }
             }
             E::BalanceSpent(BalanceSpent { transfer, spent }) => {
                 let reservation = self.release(*transfer)?;
@@ -410,10 +422,10 @@ impl Balance {
                 let account = self.account(*from);
                 account.released = account.released.split_off(next);
                 account.next_nonce = account.next_nonce.max(*next);
-                Some(())
+                Ok(())
             }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let SpentFunds::Nonce(reservation) = spent else { return None };
+                let SpentFunds::Nonce(reservation) = spent else { return Err(EventMisfit) };
                 self.change_sums(reservation, &reservation.sums, AssetBalance::grow)?;
                 self.add_reservation(*transfer, reservation.clone())
             }
@@ -425,7 +437,7 @@ impl Balance {
             | E::UtxoRemoved(_)
             | E::UtxosReserved(_)
             | E::UtxosReleased(_)
-            | E::UtxosSpent(_) => None,
+            | E::UtxosSpent(_) => Err(EventMisfit),
         }
     }
 }

@@ -5,7 +5,7 @@
 //! Instead, `FreeUtxos::for_transfer` extracts a bounded set of candidates for coin selection.
 
 use super::{OutPoint, Utxo};
-use crate::{Amount, Asset, Refusal, Txid, transfer::TransferRequest};
+use crate::{Amount, Asset, Refusal, Txid, aggregate::EventMisfit, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
     cmp::Reverse,
@@ -43,17 +43,17 @@ fn first_with(amount: Amount) -> (Reverse<Amount>, OutPoint) {
 }
 
 impl ByAmount {
-    /// Returns `None` if the total would overflow.
-    fn insert(&mut self, amount: Amount, outpoint: &OutPoint) -> Option<()> {
-        self.sum = self.sum.checked_add(amount)?;
+    /// Fails if the total would overflow.
+    fn insert(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMisfit> {
+        self.sum = self.sum.checked_add(amount).ok_or(EventMisfit)?;
         self.largest_first.insert((Reverse(amount), outpoint.clone()));
-        Some(())
+        Ok(())
     }
 
-    fn remove(&mut self, amount: Amount, outpoint: &OutPoint) -> Option<()> {
-        self.sum = self.sum.checked_sub(amount)?;
+    fn remove(&mut self, amount: Amount, outpoint: &OutPoint) -> Result<(), EventMisfit> {
+        self.sum = self.sum.checked_sub(amount).ok_or(EventMisfit)?;
         self.largest_first.remove(&(Reverse(amount), outpoint.clone()));
-        Some(())
+        Ok(())
     }
 }
 
@@ -70,7 +70,7 @@ impl FreeUtxos {
         let mut tokens: BTreeMap<Asset, ByAmount> = BTreeMap::new();
         for utxo in &utxos {
             for (asset, amount) in &utxo.tokens {
-                tokens.entry(*asset).or_default().insert(*amount, &utxo.outpoint)?;
+                tokens.entry(*asset).or_default().insert(*amount, &utxo.outpoint).ok()?;
             }
         }
         let by_outpoint = utxos.into_iter().map(|utxo| (utxo.outpoint.clone(), utxo)).collect();
@@ -124,7 +124,8 @@ impl FreeUtxos {
         let mut chosen = Self::default();
         let mut choose = |utxo: &Utxo| {
             if !chosen.contains_key(&utxo.outpoint) {
-                chosen.insert(utxo.clone());
+                // This can't fail: the UTXO is new, and a subset's totals can't overflow.
+                let _ = chosen.insert(utxo.clone());
             }
         };
         if let Some(internal) = request.internal.as_ref().filter(|_| request.is_automatic()) {
@@ -163,26 +164,26 @@ impl FreeUtxos {
             && utxo.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
     }
 
-    /// Returns `None` and changes nothing if the UTXO is already present or a total would overflow.
-    pub(super) fn insert(&mut self, utxo: Utxo) -> Option<()> {
+    /// Fails and changes nothing if the UTXO is already present or a total would overflow.
+    pub(super) fn insert(&mut self, utxo: Utxo) -> Result<(), EventMisfit> {
         if self.by_outpoint.contains_key(&utxo.outpoint) || !self.has_room_for(&utxo) {
-            return None;
+            return Err(EventMisfit);
         }
         self.native.insert(utxo.amount, &utxo.outpoint)?;
         for (asset, amount) in &utxo.tokens {
             self.tokens.entry(*asset).or_default().insert(*amount, &utxo.outpoint)?;
         }
         self.by_outpoint.insert(utxo.outpoint.clone(), utxo);
-        Some(())
+        Ok(())
     }
 
     /// Returns `None` if the UTXO is not present.
     pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
         let utxo = self.by_outpoint.remove(outpoint)?;
-        self.native.remove(utxo.amount, outpoint)?;
+        self.native.remove(utxo.amount, outpoint).ok()?;
         for (asset, amount) in &utxo.tokens {
             let utxos = self.tokens.get_mut(asset)?;
-            utxos.remove(*amount, outpoint)?;
+            utxos.remove(*amount, outpoint).ok()?;
             if utxos.largest_first.is_empty() {
                 self.tokens.remove(asset);
             }
@@ -314,14 +315,14 @@ mod tests {
         assert_eq!(free.largest_first().map(units).collect::<Vec<_>>(), [9, 5, 1]);
         assert_eq!(free.smallest_above(Amount::new(1)).map(units).collect::<Vec<_>>(), [5, 9]);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(15));
-        assert_eq!(free.insert(utxo(5)), None, "it is there already");
+        assert_eq!(free.insert(utxo(5)), Err(EventMisfit), "it is there already");
     }
 
     #[test]
     fn a_utxo_that_is_inserted_twice_counts_once() {
         let mut free = FreeUtxos::default();
         free.insert(utxo(5)).unwrap();
-        assert_eq!(free.insert(utxo(5)), None);
+        assert_eq!(free.insert(utxo(5)), Err(EventMisfit));
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(5));
     }
 }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
-    transfer::TransferRequest,
+    aggregate::EventMisfit, transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -327,8 +327,8 @@ impl Funds {
         }
     }
 
-    /// Applies an event. Returns `None` if it doesn't fit, which means the log is corrupt.
-    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
+    /// Applies an event. Fails if it doesn't fit, which means the log is corrupt.
+    pub(super) fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
         match self {
             Self::Utxos(utxos) => utxos.evolve(event),
             Self::Balance(balance) => balance.evolve(event),
@@ -396,43 +396,56 @@ impl UtxoSet {
         Ok(vec![reserved.into()])
     }
 
-    fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
+    fn evolve(&mut self, event: &WalletEvent) -> Result<(), EventMisfit> {
         use WalletEvent as E;
         match event {
             E::UtxoAdded(UtxoAdded { utxo }) => {
                 // The UTXO is back on chain, but is still reserved or spent, so it must not become
                 // free.
                 if self.gone.remove(&utxo.outpoint) {
-                    return Some(());
+                    return Ok(());
                 }
                 self.free.insert(utxo.clone())
             }
             E::UtxoRemoved(UtxoRemoved { outpoint }) => {
                 let was_free = self.free.remove(outpoint).is_some();
-                (was_free || self.gone.insert(outpoint.clone())).then_some(())
+                if was_free || self.gone.insert(outpoint.clone()) {
+                    Ok(())
+                } else {
+                    Err(EventMisfit)
+                }
             }
             E::UtxosReserved(UtxosReserved { transfer, outpoints }) => {
                 let mut reservation = BTreeMap::new();
                 for outpoint in outpoints {
-                    reservation.insert(outpoint.clone(), self.free.remove(outpoint)?);
+                    let utxo = self.free.remove(outpoint).ok_or(EventMisfit)?;
+                    reservation.insert(outpoint.clone(), utxo);
                 }
-                self.reserved.insert(*transfer, reservation).is_none().then_some(())
+                if self.reserved.insert(*transfer, reservation).is_some() {
+                    return Err(EventMisfit);
+                }
+                Ok(())
             }
             E::UtxosReleased(UtxosReleased { transfer }) => {
-                for (outpoint, utxo) in self.reserved.remove(transfer)? {
+                for (outpoint, utxo) in self.reserved.remove(transfer).ok_or(EventMisfit)? {
                     // A UTXO that is no longer on chain doesn't become free. If it reappears, it is
                     // added like a new one.
                     if !self.gone.remove(&outpoint) {
                         self.free.insert(utxo)?;
                     }
                 }
-                Some(())
+                Ok(())
             }
-            E::UtxosSpent(UtxosSpent { transfer }) => self.reserved.remove(transfer).map(drop),
+            E::UtxosSpent(UtxosSpent { transfer }) => {
+                self.reserved.remove(transfer).map(drop).ok_or(EventMisfit)
+            }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let SpentFunds::Utxos(utxos) = spent else { return None };
+                let SpentFunds::Utxos(utxos) = spent else { return Err(EventMisfit) };
                 let reservation = utxos.iter().map(|utxo| (utxo.outpoint.clone(), utxo.clone()));
-                self.reserved.insert(*transfer, reservation.collect()).is_none().then_some(())
+                if self.reserved.insert(*transfer, reservation.collect()).is_some() {
+                    return Err(EventMisfit);
+                }
+                Ok(())
             }
             E::Created(_)
             | E::RotationApproved(_)
@@ -444,7 +457,7 @@ impl UtxoSet {
             | E::ReservationRaised(_)
             | E::BalanceReleased(_)
             | E::BalanceSpent(_)
-            | E::AccountNoncesSkipped(_) => None,
+            | E::AccountNoncesSkipped(_) => Err(EventMisfit),
         }
     }
 }

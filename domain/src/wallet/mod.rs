@@ -327,7 +327,9 @@ impl Aggregate for Wallet {
             }
             // No state change: other events in the same log entry move the UTXOs or balances.
             (Some(_), WalletEvent::TransferPosted(_)) => Ok(()),
-            (Some(active_wallet), event) => active_wallet.funds.evolve(event).ok_or_else(corrupt),
+            (Some(active_wallet), event) => {
+                active_wallet.funds.evolve(event).map_err(|_| corrupt())
+            }
             (None, _) => Err(corrupt()),
         }
     }

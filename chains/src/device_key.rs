@@ -102,9 +102,9 @@ impl DevicePublicKey {
     /// digest.
     pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
-            Self::Secp256k1(sec1) => secp256k1(sec1, message, signature).is_some(),
-            Self::P256(sec1) => p256(sec1, message, signature).is_some(),
-            Self::Ed25519(point) => ed25519(point, message, signature).is_some(),
+            Self::Secp256k1(sec1) => secp256k1(sec1, message, signature),
+            Self::P256(sec1) => p256(sec1, message, signature),
+            Self::Ed25519(point) => ed25519(point, message, signature),
             Self::Rsa2048(modulus) => RsaPublicKeyComponents { n: &modulus[..], e: &F4[..] }
                 .verify(&RSA_PSS_2048_8192_SHA256, message, signature)
                 .is_ok(),
@@ -112,28 +112,28 @@ impl DevicePublicKey {
     }
 }
 
-fn secp256k1(sec1: &[u8; 33], digest: &[u8], signature: &[u8]) -> Option<()> {
-    let digest = digest.try_into().ok()?;
-    let key = PublicKey::from_slice(sec1).ok()?;
-    let signature = ecdsa::Signature::from_compact(signature).ok()?;
+fn secp256k1(sec1: &[u8; 33], digest: &[u8], signature: &[u8]) -> bool {
+    let Ok(digest) = <[u8; 32]>::try_from(digest) else { return false };
+    let Ok(key) = PublicKey::from_slice(sec1) else { return false };
+    let Ok(signature) = ecdsa::Signature::from_compact(signature) else { return false };
     // libsecp256k1 accepts only a low s.
-    SECP.verify_ecdsa(&Message::from_digest(digest), &signature, &key).ok()
+    SECP.verify_ecdsa(&Message::from_digest(digest), &signature, &key).is_ok()
 }
 
-fn p256(sec1: &[u8; 33], digest: &[u8], signature: &[u8]) -> Option<()> {
-    let digest: &[u8; 32] = digest.try_into().ok()?;
-    let key = p256::ecdsa::VerifyingKey::from_sec1_bytes(sec1).ok()?;
-    let signature = p256::ecdsa::Signature::from_slice(signature).ok()?;
+fn p256(sec1: &[u8; 33], digest: &[u8], signature: &[u8]) -> bool {
+    let Ok(digest) = <&[u8; 32]>::try_from(digest) else { return false };
+    let Ok(key) = p256::ecdsa::VerifyingKey::from_sec1_bytes(sec1) else { return false };
+    let Ok(signature) = p256::ecdsa::Signature::from_slice(signature) else { return false };
     if signature.normalize_s().is_some() {
-        return None;
+        return false;
     }
-    key.verify_prehash(digest, &signature).ok()
+    key.verify_prehash(digest, &signature).is_ok()
 }
 
-fn ed25519(point: &[u8; 32], message: &[u8], signature: &[u8]) -> Option<()> {
-    let key = ed25519_dalek::VerifyingKey::from_bytes(point).ok()?;
-    let signature = ed25519_dalek::Signature::from_slice(signature).ok()?;
-    key.verify_strict(message, &signature).ok()
+fn ed25519(point: &[u8; 32], message: &[u8], signature: &[u8]) -> bool {
+    let Ok(key) = ed25519_dalek::VerifyingKey::from_bytes(point) else { return false };
+    let Ok(signature) = ed25519_dalek::Signature::from_slice(signature) else { return false };
+    key.verify_strict(message, &signature).is_ok()
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ impl MessageScheme for Bitcoin {
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
         let Ok(chain) = Chain::for_network(network) else { return false };
-        let is_simple = |script| verify_simple(script, text, signature).is_some();
+        let is_simple = |script| verify_simple(script, text, signature);
         // Few clients' wallets support BIP 322, so the older BIP 137 format is accepted too.
         cash::verifies_message(chain, address, text, signature)
             || (!chain.cash && script(chain, address).is_ok_and(is_simple))
@@ -124,28 +124,32 @@ pub(super) fn encode_witness(witness: &Witness) -> String {
     format!("{SIMPLE_PREFIX}{}", BASE64_STANDARD.encode(encode::serialize(witness)))
 }
 
-/// Verifies a "Simple" signature. Returns `Some` only if it is a witness with which `to_sign` can
+/// Verifies a "Simple" signature. Returns `true` only if it is a witness with which `to_sign` can
 /// spend the script `challenge`.
-fn verify_simple(challenge: ScriptBuf, text: &str, signature: &str) -> Option<()> {
+fn verify_simple(challenge: ScriptBuf, text: &str, signature: &str) -> bool {
     if signature.len() > MAX_SIGNATURE {
-        return None;
+        return false;
     }
     // Software that predates version 1 of the BIP omits the prefix.
     let encoded = signature.strip_prefix(SIMPLE_PREFIX).unwrap_or(signature);
-    let witness: Witness = encode::deserialize(&BASE64_STANDARD.decode(encoded).ok()?).ok()?;
+    let Ok(bytes) = BASE64_STANDARD.decode(encoded) else { return false };
+    let Ok(witness) = encode::deserialize::<Witness>(&bytes) else { return false };
     let (transaction, spent) = to_sign(challenge, text);
     let empty = ScriptBuf::new();
     let prevouts = Prevouts::All(slice::from_ref(&spent));
     let challenge = &spent.script_pubkey;
     let sequence = Sequence::ZERO;
-    let interpreter =
-        Interpreter::from_txdata(challenge, &empty, &witness, sequence, LockTime::ZERO).ok()?;
+    let Ok(interpreter) =
+        Interpreter::from_txdata(challenge, &empty, &witness, sequence, LockTime::ZERO)
+    else {
+        return false;
+    };
     let is_valid = |signed: &KeySigPair| {
         has_sighash_all(signed)
             && interpreter.verify_sig(&*SECP, &transaction, 0, &prevouts, signed)
     };
     let mut conditions = interpreter.iter_custom(Box::new(is_valid));
-    conditions.all(|condition| condition.is_ok()).then_some(())
+    conditions.all(|condition| condition.is_ok())
 }
 
 /// BIP 322, "Verification Process": signatures must have the sighash type `ALL`, or on Taproot the

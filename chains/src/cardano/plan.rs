@@ -9,7 +9,7 @@
 
 use super::{
     Cardano, Chain, address,
-    token::{Unit, unit_of},
+    token::unit_of,
     transaction::{Bundle, Input, MAX_BYTES, Output, Transaction},
 };
 use crate::{
@@ -412,12 +412,10 @@ fn subtract_payment(
 ) -> Result<(u64, Bundle), PlanError> {
     let short = || PlanError::NotYet("the UTXOs that are free don't cover the payment".to_owned());
     let left = lovelace.checked_sub(paid.lovelace).ok_or_else(short)?;
-    let take = |(unit, amount): (&Unit, &u64)| {
-        let left_of_token = tokens.get_mut(unit)?;
-        *left_of_token = left_of_token.checked_sub(*amount)?;
-        Some(())
-    };
-    paid.tokens.iter().map(take).collect::<Option<()>>().ok_or_else(short)?;
+    for (unit, amount) in &paid.tokens {
+        let left_of_token = tokens.get_mut(unit).ok_or_else(short)?;
+        *left_of_token = left_of_token.checked_sub(*amount).ok_or_else(short)?;
+    }
     tokens.retain(|_, amount| *amount > 0);
     Ok((left, tokens))
 }

@@ -27,9 +27,9 @@ pub fn cosigned_message(
     head: TreeHead,
 ) -> Option<Vec<u8>> {
     let mut message = MESSAGE_LABEL.to_vec();
-    push_text(&mut message, cosigner.as_str())?;
+    message.extend(length_prefixed(cosigner.as_str())?);
     message.extend_from_slice(&time.to_be_bytes());
-    push_text(&mut message, origin)?;
+    message.extend(length_prefixed(origin)?);
     // The format also allows subtrees. A start index of 0 denotes the whole tree.
     message.extend_from_slice(&0_u64.to_be_bytes());
     message.extend_from_slice(&head.size.to_be_bytes());
@@ -37,12 +37,10 @@ pub fn cosigned_message(
     Some(message)
 }
 
-/// Appends a string with a one-byte length prefix. Returns `None` if it is empty or too long.
-fn push_text(message: &mut Vec<u8>, text: &str) -> Option<()> {
+/// Encodes a string with a one-byte length prefix. Returns `None` if it is empty or too long.
+fn length_prefixed(text: &str) -> Option<Vec<u8>> {
     let length = u8::try_from(text.len()).ok().filter(|length| *length > 0)?;
-    message.push(length);
-    message.extend_from_slice(text.as_bytes());
-    Some(())
+    Some([[length].as_slice(), text.as_bytes()].concat())
 }
 
 /// Encodes a `timestamped_signature`: the big-endian time in POSIX seconds, then the signature.

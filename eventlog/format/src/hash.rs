@@ -57,7 +57,7 @@ impl Digest {
             return Err(DigestError);
         }
         let mut bytes = [0; 32];
-        decode(text, &mut bytes).ok_or(DigestError)?;
+        decode(text, &mut bytes)?;
         Ok(Self(bytes))
     }
 }
@@ -98,18 +98,18 @@ const DIGIT_VALUES: [u8; 256] = {
     table
 };
 
-/// Decodes lowercase hex into `bytes`. Returns `None` on any other character.
-fn decode(text: &[u8], bytes: &mut [u8]) -> Option<()> {
+/// Decodes lowercase hex into `bytes`. Fails on any other character.
+fn decode(text: &[u8], bytes: &mut [u8]) -> Result<(), DigestError> {
     let mut all_bits = 0;
     for (pair, byte) in text.chunks_exact(2).zip(bytes) {
-        let [high, low] = pair else { return None };
+        let [high, low] = pair else { return Err(DigestError) };
         let high = digit_value(*high);
         let low = digit_value(*low);
         all_bits |= high | low;
         *byte = (high << 4) | (low & 0x0f);
     }
     // Invalid characters map to 0xff, so any of them sets the high bits.
-    (all_bits < 16).then_some(())
+    if all_bits < 16 { Ok(()) } else { Err(DigestError) }
 }
 
 fn digit_value(digit: u8) -> u8 {

@@ -189,46 +189,35 @@ impl VerifierKey {
     fn verify_signature(&self, text: &str, signature: &[u8]) -> Option<u64> {
         match (self.algorithm, &self.public) {
             (KeyAlgorithm::Ed25519, PublicKey::Ed25519(key)) => {
-                verify_ed25519(key, text.as_bytes(), signature)?;
-                Some(0)
+                verify_ed25519(key, text.as_bytes(), signature).then_some(0)
             }
             (KeyAlgorithm::Ed25519Cosignature, PublicKey::Ed25519(key)) => {
                 let _: Checkpoint = text.parse().ok()?;
                 let (time, signature) = cosignature::decode_signature(signature)?;
-                verify_ed25519(key, &cosignature_v1(time, text), signature)?;
-                Some(time)
+                verify_ed25519(key, &cosignature_v1(time, text), signature).then_some(time)
             }
             (KeyAlgorithm::MlDsa44Cosignature, PublicKey::MlDsa44(key)) => {
                 let checkpoint: Checkpoint = text.parse().ok()?;
                 let (time, signature) = cosignature::decode_signature(signature)?;
                 let message =
                     cosigned_message(&self.name, time, checkpoint.origin(), checkpoint.head())?;
-                verify_ml_dsa_44(key, &message, signature)?;
-                Some(time)
+                verify_ml_dsa_44(key, &message, signature).then_some(time)
             }
             (_, PublicKey::Ed25519(_) | PublicKey::MlDsa44(_)) => None,
         }
     }
 }
 
-fn verify_ed25519(
-    key: &ed25519_dalek::VerifyingKey,
-    message: &[u8],
-    signature: &[u8],
-) -> Option<()> {
-    let signature = ed25519_dalek::Signature::from_slice(signature).ok()?;
-    key.verify_strict(message, &signature).ok()
+fn verify_ed25519(key: &ed25519_dalek::VerifyingKey, message: &[u8], signature: &[u8]) -> bool {
+    let Ok(signature) = ed25519_dalek::Signature::from_slice(signature) else { return false };
+    key.verify_strict(message, &signature).is_ok()
 }
 
 /// Verifies with an empty context string (FIPS 204, section 5.3), as C2SP tlog-cosignature
 /// specifies.
-fn verify_ml_dsa_44(
-    key: &ml_dsa::VerifyingKey<MlDsa44>,
-    message: &[u8],
-    signature: &[u8],
-) -> Option<()> {
-    let signature = ml_dsa::Signature::try_from(signature).ok()?;
-    key.verify_with_context(message, &[], &signature).then_some(())
+fn verify_ml_dsa_44(key: &ml_dsa::VerifyingKey<MlDsa44>, message: &[u8], signature: &[u8]) -> bool {
+    let Ok(signature) = ml_dsa::Signature::try_from(signature) else { return false };
+    key.verify_with_context(message, &[], &signature)
 }
 
 impl PartialEq for VerifierKey {
@@ -353,7 +342,6 @@ mod tests {
             let accepted = key.is_ok_and(|key| match &key.public {
                 PublicKey::MlDsa44(key) => {
                     verify_ml_dsa_44(key, &unhex(&case["message"]), &unhex(&case["signature"]))
-                        .is_some()
                 }
                 PublicKey::Ed25519(_) => unreachable!("made as ML-DSA-44"),
             });

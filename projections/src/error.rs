@@ -67,6 +67,14 @@ impl From<rusqlite::Error> for ApplyError {
     }
 }
 
+/// An event doesn't fit a row: a cell is missing or malformed, or a number would overflow or
+/// underflow.
+///
+/// [`Rows::change`](crate::Rows::change) reports this as [`ApplyError::Misfit`], naming the row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the event doesn't fit the row")]
+pub struct RowMisfit;
+
 /// Why the read model stopped following the log.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {

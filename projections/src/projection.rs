@@ -1,7 +1,7 @@
 //! A projection is a table that is computed from the log: its columns, and the function that updates its
 //! rows for each event.
 
-use crate::{Column, Kind, Row, error::ApplyError, search};
+use crate::{Column, Kind, Row, RowMisfit, error::ApplyError, search};
 use rusqlite::{Connection, params_from_iter, types::Value as Cell};
 use serde_json::{Value, json};
 use std::fmt::{Display, Write as _};
@@ -215,16 +215,16 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// Changes a row, which must exist, depending on what it contains. `change` returns `None` if the
+    /// Changes a row, which must exist, depending on what it contains. `change` fails if the
     /// event doesn't fit the row, for example because an amount would fall below zero.
     pub fn change(
         &self,
         key: &[&dyn Display],
-        change: impl FnOnce(&mut Row) -> Option<()>,
+        change: impl FnOnce(&mut Row) -> Result<(), RowMisfit>,
     ) -> Result<(), ApplyError> {
         let before = self.get(key)?;
         let mut after = before.clone();
-        if change(&mut after).is_none() {
+        if change(&mut after).is_err() {
             let reason =
                 format!("the event doesn't fit {} {}", self.projection.row, describe_key(key));
             return Err(ApplyError::Misfit(reason));

@@ -1,6 +1,6 @@
 //! One row of a projection, as JSON.
 
-use crate::error::QueryError;
+use crate::error::{QueryError, RowMisfit};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 use strongroom_domain::Amount;
@@ -53,19 +53,20 @@ impl Row {
         self.0.insert(column.to_owned(), value.into());
     }
 
-    /// Changes an amount, which can lie within an object: `["custody", "debits"]`. `None` if there is no
+    /// Changes an amount, which can lie within an object: `["custody", "debits"]`. Fails if there is no
     /// such amount or `change` returns `None`. SQLite can't do this, because its integers have 64 bits.
     pub fn change_amount(
         &mut self,
         path: &[&str],
         change: impl FnOnce(Amount) -> Option<Amount>,
-    ) -> Option<()> {
-        let (column, fields) = path.split_first()?;
-        let mut cell = self.0.get_mut(*column)?;
+    ) -> Result<(), RowMisfit> {
+        let (column, fields) = path.split_first().ok_or(RowMisfit)?;
+        let mut cell = self.0.get_mut(*column).ok_or(RowMisfit)?;
         for field in fields {
-            cell = cell.get_mut(*field)?;
+            cell = cell.get_mut(*field).ok_or(RowMisfit)?;
         }
-        *cell = change(cell.as_str()?.parse().ok()?)?.to_string().into();
-        Some(())
+        let amount: Amount = cell.as_str().ok_or(RowMisfit)?.parse().map_err(|_| RowMisfit)?;
+        *cell = change(amount).ok_or(RowMisfit)?.to_string().into();
+        Ok(())
     }
 }

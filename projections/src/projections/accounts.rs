@@ -1,6 +1,8 @@
 //! Clients' accounts with their balances, and the holds that reserve a part of them for transfers.
 
-use crate::{ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, Rows};
+use crate::{
+    ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, RowMisfit, Rows,
+};
 use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
@@ -126,7 +128,7 @@ fn end_hold(
     let hold = holds.take(&[&account, &transaction])?;
     let hold = hold.ok_or_else(|| holds.missing(&[&account, &transaction]))?;
     change_account(rows, account, |row| {
-        let amount = hold.text("amount").parse().ok()?;
+        let amount: Amount = hold.text("amount").parse().map_err(|_| RowMisfit)?;
         row.change_amount(&["locked"], |locked| locked.checked_sub(amount))
     })
 }
@@ -161,14 +163,14 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), ApplyError> {
 fn change_account(
     rows: &Rows<'_>,
     account: AccountId,
-    change: impl FnOnce(&mut Row) -> Option<()>,
+    change: impl FnOnce(&mut Row) -> Result<(), RowMisfit>,
 ) -> Result<(), ApplyError> {
     rows.change(&[&account], |row| {
         change(row)?;
-        let total: Amount = row.text("total").parse().ok()?;
-        let locked = row.text("locked").parse().ok()?;
+        let total: Amount = row.text("total").parse().map_err(|_| RowMisfit)?;
+        let locked: Amount = row.text("locked").parse().map_err(|_| RowMisfit)?;
         // After a reorg, an account can have less than its holds. Then nothing is available.
         row.set("available", total.checked_sub(locked).unwrap_or(Amount::ZERO).to_string());
-        Some(())
+        Ok(())
     })
 }

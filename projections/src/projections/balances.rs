@@ -1,7 +1,7 @@
 //! The trial balance: everything that was booked in each asset.
 
 use super::{accounts::SIDES, wallets::journal_entries};
-use crate::{ApplyError, Column, LoggedEvent, Projection, Row, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
 use serde_json::json;
 use strongroom_domain::account::{JournalEntry, LedgerAccount};
 
@@ -44,7 +44,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry)))
 }
 
-fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
+fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
     let JournalEntry { debit, credit, amount, purpose: _ } = entry;
     for (account, side) in [(debit, "debits"), (credit, "credits")] {
         let column = match account {
@@ -57,5 +57,5 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
         };
         row.change_amount(&[column, side], |sum| sum.checked_add(*amount))?;
     }
-    Some(())
+    Ok(())
 }

@@ -4,7 +4,7 @@
 //! account `Custody` of a wallet, a debit is what came in, and a credit what went out.
 
 use super::wallets::journal_entries;
-use crate::{ApplyError, Column, LoggedEvent, Projection, Row, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Projection, Row, RowMisfit, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset,
@@ -67,8 +67,8 @@ fn next_day(day: &str, asset: Asset, before: Option<&Row>) -> Value {
     })
 }
 
-/// Books an entry on a day's row. `None` if an amount would be above 2^128.
-fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
+/// Books an entry on a day's row. Fails if an amount would be above 2^128.
+fn book(row: &mut Row, entry: &JournalEntry) -> Result<(), RowMisfit> {
     let JournalEntry { debit, credit, amount, purpose } = entry;
     let add_amount = |sum: Amount| sum.checked_add(*amount);
     for (account, side, is_debit) in [(debit, "received", true), (credit, "sent", false)] {
@@ -78,12 +78,12 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
             row.change_amount(&[side], add_amount)?;
         }
     }
-    Some(())
+    Ok(())
 }
 
 /// Changes `held` and `shortfall`. An incoming amount reduces the shortfall first, and the rest is held. An outgoing
 /// amount reduces what is held first, and the rest becomes a shortfall.
-fn change_balance(row: &mut Row, amount: Amount, comes_in: bool) -> Option<()> {
+fn change_balance(row: &mut Row, amount: Amount, comes_in: bool) -> Result<(), RowMisfit> {
     let (increased, reduced) = if comes_in { ("held", "shortfall") } else { ("shortfall", "held") };
     let mut rest = amount;
     row.change_amount(&[reduced], |sum| {

@@ -1,6 +1,6 @@
 //! Destinations: since when the policy lists each, and what was paid to it.
 
-use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows, TRANSFERS};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows, TRANSFERS};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{
@@ -85,7 +85,7 @@ fn follow_policy(rows: &Rows<'_>, policy: &Policy, now: Timestamp) -> Result<(),
             row.set("listed", true);
             row.set("label", json!(destination.label));
             row.set("calls", calls);
-            Some(())
+            Ok(())
         })?;
         dropped.remove(&(address, network));
     }
@@ -109,14 +109,16 @@ fn count_payment(rows: &Rows<'_>, id: TransferId, paid: Option<Amount>) -> Resul
     insert_if_new(rows, address, network)?;
     let key: [&dyn Display; 2] = [&address, &network];
     rows.change(&key, |row| {
-        let count = row.get("payment_count").as_u64()?.checked_add(u64::from(paid.is_some()))?;
-        row.set("payment_count", count.checked_sub(u64::from(counted.is_some()))?);
-        let sums = row.0.get_mut("paid")?.as_object_mut()?;
+        let count = row.get("payment_count").as_u64().ok_or(RowMisfit)?;
+        let count = count.checked_add(u64::from(paid.is_some())).ok_or(RowMisfit)?;
+        row.set("payment_count", count.checked_sub(u64::from(counted.is_some())).ok_or(RowMisfit)?);
+        let sums = row.0.get_mut("paid").and_then(Value::as_object_mut).ok_or(RowMisfit)?;
         let sum = sums.entry(transfer.text("asset")).or_insert_with(|| Value::from("0"));
         // The same money can come back and be paid again, so no rule limits this sum. It must not stop the projections.
-        let units = sum.as_str()?.parse::<Amount>().ok()?.units();
+        let units =
+            sum.as_str().ok_or(RowMisfit)?.parse::<Amount>().map_err(|_| RowMisfit)?.units();
         let units = units.saturating_sub(counted.map_or(0, Amount::units));
         *sum = json!(Amount::new(units.saturating_add(paid.map_or(0, Amount::units))));
-        Some(())
+        Ok(())
     })
 }

@@ -168,7 +168,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
                 if row.text("state") == "unproven" {
                     row.set("state", "active");
                 }
-                Some(())
+                Ok(())
             })
         }
         E::Assigned(assigned) => set(json!({ "wallet": assigned.wallet })),
@@ -185,7 +185,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             rows.change(&[&id], |row| {
                 let is_proven = row.text("proof") == "given";
                 row.set("state", if is_proven { "active" } else { "unproven" });
-                Some(())
+                Ok(())
             })
         }
         E::ChangeRequested(requested) => set(json!({ "change": requested.change })),

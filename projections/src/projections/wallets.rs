@@ -2,7 +2,7 @@
 //! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
 
 use super::accounts::SIDES;
-use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, RowMisfit, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,
@@ -139,9 +139,9 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         })),
         (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(_))) => {
             rows.change(&[&id], |row| {
-                let count = row.get("address_count").as_u64()?.checked_add(1)?;
-                row.set("address_count", count);
-                Some(())
+                let count = row.get("address_count").as_u64().ok_or(RowMisfit)?;
+                row.set("address_count", count.checked_add(1).ok_or(RowMisfit)?);
+                Ok(())
             })
         }
         (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => {

@@ -407,7 +407,7 @@ fn check_event(
     }
     let mut signed = state.transfers.get(&id).cloned().unwrap_or_default();
     signed.evolve(event, time).map_err(mismatch)?;
-    let Some(attempts) = signed.attempts() else { return signed.not_now() };
+    let Some(attempts) = signed.attempts() else { return signed.wrong_state() };
     let context = TransferContext { attempts, ..TransferContext::from_state(state, id)? };
     check_attempt(&context, attempt, time).map_err(|refusal| {
         let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);

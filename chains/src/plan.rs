@@ -167,8 +167,9 @@ impl Payer {
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.active()?;
         let accounts =
             request.withdrawals().iter().map(|withdrawal| withdrawal.account).chain([account]);
-        let spend_next =
-            accounts.flat_map(|account| state.cancellations.spent_next(account, wallet)).collect();
+        let spend_next = accounts
+            .flat_map(|account| state.cancellations.required_parents(account, wallet))
+            .collect();
         let funds = active_wallet.funds.for_transfer(request, &spend_next)?;
         let total = |asset| match &funds {
             Funds::Utxos(utxos) if request.is_automatic() => utxos.free.sum(asset),
@@ -177,7 +178,7 @@ impl Payer {
             }
             Funds::Balance(_) | Funds::Utxos(_) => active_wallet.funds.total(asset),
         };
-        let takes = request.intent.set_aside()?.into_keys();
+        let takes = request.intent.to_reserve()?.into_keys();
         Ok(Self {
             key: key.clone(),
             tier: active_wallet.tier,
@@ -197,7 +198,7 @@ impl Payer {
         own_pays_fee: bool,
     ) -> Result<(), PlanError> {
         let balance = self.funds.balance()?;
-        for (asset, needed) in request.intent.set_aside()? {
+        for (asset, needed) in request.intent.to_reserve()? {
             let own_pays = own_pays_fee && asset.is_native();
             let path = if own_pays { AddressPath::OMNIBUS } else { request.sender() };
             let free = balance.at(path).balance_in(asset).free();

@@ -98,7 +98,7 @@ fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
         wallet,
         network: active_wallet.network.name(),
         protocol: key.plan.protocol.name(),
-        key: key.proven_as(),
+        key: key.proof_identity(),
         signed,
         clients: clients.len(),
         tokens: held.filter_map(token).collect(),

@@ -84,7 +84,7 @@ impl WalletNew {
         if policy.pointer(&format!("/policy/confirmations/{network}")).is_none() {
             bail!("the policy has no confirmations for {network}: propose one that has");
         }
-        let protocol = Protocol::in_shares(network.signs());
+        let protocol = Protocol::default_mpc(network.signs());
         let participants = if self.signers.is_empty() {
             default_participants(server).await?
         } else {

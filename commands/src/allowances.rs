@@ -151,7 +151,7 @@ fn affordable_transfer(
     if intent.max_fee >= fee {
         return Ok(requested);
     }
-    let in_units = |amount| state.tokens().brief(amount, intent.asset);
+    let in_units = |amount| state.tokens().display_amount(amount, intent.asset);
     let reason = format!(
         "granting and revoking can cost {} each. The gas station allows {} for each and {} in all, its account has {}, \
          and the wallet has {}, also for the call's own max fee",

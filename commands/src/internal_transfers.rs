@@ -310,7 +310,7 @@ fn is_empty(from: &ActiveWallet) -> bool {
 /// Whether everything in a wallet that was rotated is worth too little for an internal transfer.
 fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
     let mut assets = from.tokens().into_iter().chain([from.network.native_asset()]);
-    assets.all(|asset| from.left_behind(asset, tokens).is_some())
+    assets.all(|asset| from.rotation_dust(asset, tokens).is_some())
 }
 
 /// Waits with an alert, because the policy doesn't say what moves of this wallet may cost.

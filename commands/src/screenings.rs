@@ -14,7 +14,7 @@ use strongroom_domain::{
     check_deposit_observed,
     deposit::Deposit,
     governance::Role,
-    objection,
+    permanent_refusal,
     policy::ListRules,
     screening::{Party, Screening, ScreeningCheck, ScreeningSubject},
     screening_status,
@@ -120,7 +120,7 @@ impl Screenings {
         if !self.0.read(|state| is_unsigned(state, transfer)) {
             return Ok(Next::Done);
         }
-        if self.0.read(|state| objection(state, transfer))?.is_some() {
+        if self.0.read(|state| permanent_refusal(state, transfer))?.is_some() {
             return self.execute(Command::RefuseTransfer { transfer }).await;
         }
         let clear_by = self.0.read(|state| match state.transfers.get(&transfer) {

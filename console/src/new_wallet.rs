@@ -46,7 +46,7 @@ struct NetworkChoice {
 
 impl NetworkChoice {
     fn new(id: Network) -> Self {
-        Self { id, name: network_name(id), protocol: Protocol::in_shares(id.signs()).name() }
+        Self { id, name: network_name(id), protocol: Protocol::default_mpc(id.signs()).name() }
     }
 }
 

@@ -285,7 +285,7 @@ impl Tokens {
     }
 
     /// Formats an amount for users: `0.50000000 LTC`, or `1 of item 7804 of BAYC`.
-    pub fn brief(&self, amount: Amount, asset: Asset) -> String {
+    pub fn display_amount(&self, amount: Amount, asset: Asset) -> String {
         match (self.decimals(asset), asset.item) {
             (None, _) => format!("{amount} base units of {asset}"),
             (Some(_), Some(item)) => format!("{amount} of item {item} of {}", asset.symbol()),
@@ -295,14 +295,14 @@ impl Tokens {
         }
     }
 
-    /// Like [`Self::brief`], but adds the amount in base units for exact comparison:
+    /// Like [`Self::display_amount`], but adds the amount in base units for exact comparison:
     /// `0.50000000 LTC (50000000 litoshi)`.
     pub fn quantity(&self, amount: Amount, asset: Asset) -> String {
-        let brief = self.brief(amount, asset);
+        let display_amount = self.display_amount(amount, asset);
         let unit = if asset.is_native() { asset.network().base_unit() } else { "base units" };
         match self.decimals(asset) {
-            None | Some(0) => brief,
-            Some(_) => format!("{brief} ({amount} {unit})"),
+            None | Some(0) => display_amount,
+            Some(_) => format!("{display_amount} ({amount} {unit})"),
         }
     }
 }

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// If the fee is at most 1/21 of the amount, at least 20 times the fee arrives.
-const PARTS_PER_COST: u128 = 21;
+const MIN_AMOUNT_TO_FEE: u128 = 21;
 
 /// Returns the maximum fee for an internal transfer of `amount`, such that it delivers at least 20
 /// times its fee.
 pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
-    Amount::new(amount.units().checked_div(PARTS_PER_COST).unwrap_or_default())
+    Amount::new(amount.units().checked_div(MIN_AMOUNT_TO_FEE).unwrap_or_default())
 }
 
 /// The fees authorized for internal transfers in one key rotation or on one day.

@@ -191,7 +191,7 @@ impl Cancellations {
 
     /// Returns the transactions of which the account's next payment from `wallet` must spend an
     /// output each.
-    pub fn spent_next(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
+    pub fn required_parents(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
         let returned_by = self.0.get(&account).into_iter().flatten();
         let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);
         in_wallet.map(|(transaction, _)| transaction).collect()
@@ -200,7 +200,7 @@ impl Cancellations {
 
 /// Returns the refunds that the account must spend first. Excludes retired wallets, which hold only
 /// what sweeps left behind.
-fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
+fn refunds_to_spend(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
         let active_wallet = state.active_wallet(wallet).ok();
         let key =
@@ -213,7 +213,7 @@ fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
 
 /// Refuses a payment if the outputs that the account must spend first are all in other wallets.
 pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let outputs = to_spend_first(state, intent.account);
+    let outputs = refunds_to_spend(state, intent.account);
     let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
     let Some(other) = wallets.first().filter(|_| !wallets.contains(&intent.wallet)) else {
         return Ok(());
@@ -224,7 +224,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
 }
 
 /// Refuses a payment's first attempt unless it spends an output of each transaction in
-/// [`Cancellations::spent_next`].
+/// [`Cancellations::required_parents`].
 pub(crate) fn check_utxos(
     state: &State,
     request: &TransferRequest,
@@ -234,7 +234,7 @@ pub(crate) fn check_utxos(
         return Ok(());
     }
     let Intent { account, wallet, .. } = request.intent;
-    let needed = state.cancellations.spent_next(account, wallet);
+    let needed = state.cancellations.required_parents(account, wallet);
     let missing = |id: &&Txid| !utxos.iter().any(|utxo| utxo.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
     let reason = format!(
@@ -256,7 +256,7 @@ pub(crate) fn check_book_transfer(
     // Funds on hold don't count, because their payment may have been signed with other inputs
     // before the cancellation.
     let available = state.active_account(account)?.available();
-    let outputs = to_spend_first(state, account);
+    let outputs = refunds_to_spend(state, account);
     let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
     let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();
     if amount <= bookable {

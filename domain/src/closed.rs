@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The minimum time for which closed items are retained, in seconds.
-pub const REMEMBERED_S: u64 = 7 * 86_400;
+pub const RETENTION_S: u64 = 7 * 86_400;
 /// How far an ID's timestamp may be ahead of its entry's, in seconds: one day, because a client's
 /// calendar can be ahead of UTC. Without a limit, pruning an ID from the far future would block all
 /// normal IDs.
@@ -66,9 +66,9 @@ pub struct ClosedItems {
 }
 
 impl ClosedItems {
-    /// Schedules an item that closed at `now` for pruning after [`REMEMBERED_S`].
+    /// Schedules an item that closed at `now` for pruning after [`RETENTION_S`].
     pub(crate) fn add(&mut self, item: ClosedItem, now: Timestamp) {
-        self.add_until(item, now.plus_seconds(REMEMBERED_S));
+        self.add_until(item, now.plus_seconds(RETENTION_S));
     }
 
     /// Schedules an item for pruning after `until`.

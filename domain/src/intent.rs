@@ -134,13 +134,13 @@ impl Intent {
 
     /// Returns the amounts to reserve: the most that can leave the wallet in each asset, including
     /// the fee.
-    pub fn set_aside(&self) -> Result<AssetAmounts, Refusal> {
+    pub fn to_reserve(&self) -> Result<AssetAmounts, Refusal> {
         let fee = if self.subtract_fee { Amount::ZERO } else { self.max_fee };
         self.leaves(self.amount, fee)
     }
 
     /// Returns just the max fee, as an amount of the native asset.
-    pub fn fee_alone(&self) -> AssetAmounts {
+    pub fn max_fee_amounts(&self) -> AssetAmounts {
         [(self.network().native_asset(), self.max_fee)].into()
     }
 

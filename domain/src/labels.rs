@@ -62,7 +62,7 @@ impl LabelTarget {
 
     /// Whether approvers rely on this entity's label. If so, only a quorum can change it, and it
     /// must be unique among those in use.
-    pub(crate) const fn is_relied_on(self) -> bool {
+    pub(crate) const fn needs_quorum_to_edit(self) -> bool {
         match self {
             Self::Wallet(_) | Self::Signer(_) => true,
             Self::Client(_) | Self::Account(_) => false,
@@ -152,7 +152,7 @@ impl Aggregate for Labels {
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labeled.is_relied_on() => {
+            (Some(before), None) if labeled.needs_quorum_to_edit() => {
                 ErrorCode::LabelState.refuse(format!(
                     "approvers know this {} as {before}: a quorum must approve another label",
                     labeled.kind()

@@ -109,18 +109,19 @@ pub use budget::{FeeBudget, max_internal_transfer_cost};
 pub use bytes::Bytes;
 pub use cancellation::Cancellations;
 pub use chain_ids::{BlockHash, Txid};
-pub use closed::{ClosedItems, REMEMBERED_S};
+pub use closed::{ClosedItems, RETENTION_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
 pub use decision::{
     InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
     check_batchable, check_builds, check_deposit_observed, check_frozen, check_label,
-    check_request_frozen, check_trusted, checks_of, credited_account, decide, fact_content,
-    form_batch, is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void,
-    judge, max_balance_of, max_cancellation_fee, missing_observers, newest_result, next_path,
-    node_room, objection, planned_change, proposal_context, restoring_change, screening_status,
+    check_request_frozen, check_trusted, checks_of, credited_account, decide, evaluate_policy,
+    fact_content, form_batch, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
+    is_proposal_void, max_balance_of, max_cancellation_fee, missing_observers, newest_result,
+    next_path, node_headroom, permanent_refusal, planned_change, proposal_context,
+    restoring_change, screening_status,
 };
-pub use decision::{MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, why_left_out};
+pub use decision::{MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,

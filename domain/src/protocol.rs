@@ -153,7 +153,7 @@ impl SignedHead {
     ///
     /// An earlier name doesn't count, because its entries may have been rolled back or its key
     /// compromised.
-    pub fn counts_for(&self, governance: &ActiveGovernance) -> bool {
+    pub fn is_valid_under(&self, governance: &ActiveGovernance) -> bool {
         self.name_number >= governance.rollbacks
             && self.is_signed_by(governance.log, &governance.log_key)
     }

@@ -233,7 +233,7 @@ impl State {
                 ClosedItem::Deposit { id, block: Some((network, height)) } => {
                     self.closed.keep(id, network, height);
                 }
-                ClosedItem::Deposit { id, block: None } => self.forget_deposit(id),
+                ClosedItem::Deposit { id, block: None } => self.prune_deposit(id),
                 ClosedItem::OwnPayment(id) => {
                     self.own_payments.remove(&id);
                 }
@@ -246,14 +246,14 @@ impl State {
 
     /// Prunes a bounded number of old deposits and internal transfer ids in blocks below a new
     /// deposit's.
-    fn forget_below(&mut self, network: Network, height: u64) {
+    fn prune_below(&mut self, network: Network, height: u64) {
         for _ in 0..MAX_PRUNED_AT_ONCE {
             let Some(id) = self.closed.take_below(network, height) else { return };
-            self.forget_deposit(id);
+            self.prune_deposit(id);
         }
     }
 
-    fn forget_deposit(&mut self, id: DepositId) {
+    fn prune_deposit(&mut self, id: DepositId) {
         if self.deposits.remove(&id).is_some() {
             self.closed.deposits = self.closed.deposits.saturating_add(1);
         }
@@ -280,7 +280,7 @@ impl State {
     /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one
     /// in an invented recent block, revert it, and report it again in its real block, which
     /// observers would confirm.
-    pub fn may_have_forgotten(&self, id: DepositId, network: Network, height: u64) -> bool {
+    pub fn may_have_pruned(&self, id: DepositId, network: Network, height: u64) -> bool {
         !self.has_deposit_in_block(id) && self.closed.may_include_deposit(network, height)
     }
 
@@ -379,7 +379,7 @@ impl State {
     /// Returns the transfer's request, or refuses if the transfer is unknown, confirmed or closed.
     pub(crate) fn request(&self, id: TransferId) -> Result<&TransferRequest, Refusal> {
         let transfer = self.transfer(id);
-        transfer.request().map_or_else(|| transfer.not_now(), Ok)
+        transfer.request().map_or_else(|| transfer.wrong_state(), Ok)
     }
 
     /// Returns the tokens that the policy in force admits. Empty before there is a policy.
@@ -492,7 +492,7 @@ impl State {
             && self.policy().is_ok_and(Policy::limits_book_transfers)
         {
             for debit in book_transfer.debits(self, *initiator) {
-                self.book_usage.count_final(debit.groups(), debit.asset, debit.amount, time);
+                self.book_usage.count_irrevocable(debit.groups(), debit.asset, debit.amount, time);
             }
         }
     }
@@ -546,7 +546,7 @@ impl State {
         if let DepositEvent::DepositSeen(DepositSeen { wallet, block, .. }) = event
             && let Some(network) = self.network_of(*wallet)
         {
-            self.forget_below(network, block.height);
+            self.prune_below(network, block.height);
         }
         Ok(())
     }
@@ -575,7 +575,7 @@ impl State {
         if has_outputs {
             let tokens = governance.policy.tokens.on(network);
             let token_deposits = tokens.map(|(token, _)| {
-                let place = DepositSeen::place_in(&seen.place, token);
+                let place = DepositSeen::token_locator(&seen.place, token);
                 DepositId::derive(network, &place)
             });
             same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
@@ -609,14 +609,14 @@ impl State {
         let allowed_call = request.and_then(TransferRequest::allows);
         self.evolve_transfer(id, event, time)?;
         if let TransferEvent::InternalRequested(requested) = event {
-            self.note_allowance_transfer(requested);
+            self.track_allowance(requested);
         } else if let Some(call) = allowed_call {
-            self.follow_allowance(call, id);
+            self.update_allowance(call, id);
         }
         if let TransferEvent::InternalRequested(InternalRequested { intent, .. }) = event
             && let Some(wallet) = self.wallets.get_mut(&intent.wallet)
         {
-            wallet.note_gas(id, &intent.destination);
+            wallet.record_gas_top_up(id, &intent.destination);
         }
         if let TransferEvent::Requested(requested) = event
             && requested.proposal.is_some()
@@ -675,7 +675,7 @@ impl State {
                 self.record_spent(id, request);
             }
             self.count_internal_transfer(id, request, event, time);
-            self.note_own_payment(request, event, time);
+            self.record_own_payment(request, event, time);
         }
         self.index_transfer(id, request.as_ref());
         self.count_usage(id, event, time);
@@ -727,7 +727,7 @@ impl State {
 
     /// Records a withdrawal to one of our own addresses, because the resulting deposit originates
     /// from our own wallet.
-    fn note_own_payment(
+    fn record_own_payment(
         &mut self,
         request: &TransferRequest,
         event: &TransferEvent,
@@ -778,7 +778,7 @@ impl State {
             && requested.proposal.is_some()
         {
             self.usage.count(usage::CountedRequest::from_event(requested, time));
-        } else if self.frees_limits(id) {
+        } else if self.releases_velocity(id) {
             self.usage.free(id);
         } else if transfer.is_over() {
             self.usage.settle(id);

@@ -455,7 +455,7 @@ fn reconciling_items(
                 add(receiver, intent.asset, stream, payment.confirmed.paid);
             }
         } else if !attempts.complete.is_empty() {
-            let spent = if stays { Ok(intent.fee_alone()) } else { intent.set_aside() };
+            let spent = if stays { Ok(intent.max_fee_amounts()) } else { intent.to_reserve() };
             for (asset, amount) in spent.unwrap_or_default() {
                 add(intent.wallet, asset, stream, amount);
             }

@@ -111,7 +111,8 @@ fn check_cosigner_proof(
     let active =
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
     let log = state.governance.in_force().map_err(|_| EventError::Unknown)?.log;
-    let text = approval_message::proof_of_possession(log, id, proven.epoch, active.proven_as());
+    let text =
+        approval_message::proof_of_possession(log, id, proven.epoch, active.proof_identity());
     let cosigner_set = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
     let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;

@@ -151,7 +151,7 @@ impl Follower {
         let JournalState { acknowledged, cosigned, rolled_back, arrivals } = journal;
         // Time locks can count from an entry's arrival. Load the journal's times first; otherwise
         // every entry in the copy would appear to arrive now, and its time lock would restart.
-        replayed.arrivals = replayed.arrivals.recall(arrivals);
+        replayed.arrivals = replayed.arrivals.merge_journal(arrivals);
         let snapshot_head = replayed.audited.head();
         let mut roots = Roots::default();
         // The copy's entry at the snapshot's position. A mismatch means the snapshot is of another
@@ -250,7 +250,7 @@ impl Follower {
         let Ok(audited) = self.audited() else { return false };
         signed.head == self.head()
             && audited.state().governance.in_force().is_ok_and(|governance| {
-                signed.name_number == governance.rollbacks && signed.counts_for(governance)
+                signed.name_number == governance.rollbacks && signed.is_valid_under(governance)
             })
     }
 

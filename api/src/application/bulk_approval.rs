@@ -8,8 +8,8 @@ use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Bytes, Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp,
-    UserId, approval_key::VoteEvidence, bulk_approval_message, can_bulk_approve, governance::Role,
-    why_left_out,
+    UserId, approval_key::VoteEvidence, bulk_approval_message, can_bulk_approve, explain_skipped,
+    governance::Role,
 };
 use utoipa::{IntoParams, ToSchema};
 
@@ -131,7 +131,9 @@ impl Application {
         // The entry doesn't say why an approval is missing, so the reasons are those of this moment.
         let left_out = self.bus().read(|state| {
             let missing = proposals.iter().filter(|id| !recorded.contains(id));
-            missing.map(|id| left_out_view(*id, why_left_out(state, *id, approver, now))).collect()
+            missing
+                .map(|id| left_out_view(*id, explain_skipped(state, *id, approver, now)))
+                .collect()
         });
         Ok(views::BulkApprovalResult {
             approver: approver.to_string(),

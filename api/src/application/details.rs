@@ -114,20 +114,20 @@ const LEFT_BEHIND: ComputedField = ComputedField {
     .optional(),
     read: |application, row| {
         let wallet: WalletId = row.read("wallet")?;
-        let amounts = application.bus().read(|state| left_behind(state, wallet));
+        let amounts = application.bus().read(|state| rotation_dust(state, wallet));
         Ok(json!(amounts.filter(|amounts| !amounts.is_empty())))
     },
 };
 
 /// The amounts that stay in a wallet after its rotation. `None` if the wallet has no successor.
-fn left_behind(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
+fn rotation_dust(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
     let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
     active_wallet.rotation.as_ref()?;
     let tokens = state.tokens();
     let native = active_wallet.network.native_asset();
     let assets = active_wallet.tokens().into_iter().chain([native]);
     let amounts =
-        assets.filter_map(|asset| Some((asset, active_wallet.left_behind(asset, &tokens)?)));
+        assets.filter_map(|asset| Some((asset, active_wallet.rotation_dust(asset, &tokens)?)));
     Some(amounts.filter(|(_, amount)| !amount.is_zero()).collect())
 }
 

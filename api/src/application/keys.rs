@@ -266,7 +266,7 @@ impl Application {
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let message =
-            approval_message::proof_of_possession(log, id, active.epoch, active.proven_as());
+            approval_message::proof_of_possession(log, id, active.epoch, active.proof_identity());
         Ok(KeyToProve { active, cosigner_set, message })
     }
 

@@ -262,7 +262,7 @@ impl Application {
     pub async fn receipt(&self, position: u64, event: Option<usize>) -> Result<String, Failure> {
         let receipts = self.receipts(BTreeSet::from([position])).await?;
         let Some(number) = event else { return Ok(joined_text(&receipts)) };
-        let partial_receipt = receipts.first().and_then(|receipt| receipt.showing_only(number));
+        let partial_receipt = receipts.first().and_then(|receipt| receipt.disclose_only(number));
         let missing = || Failure::NotFound { what: "event", id: number.to_string() };
         Ok(partial_receipt.ok_or_else(missing)?.to_string())
     }

@@ -6,7 +6,7 @@ use strongroom_domain::{
     governance::ActiveGovernance,
     labels::LabelTarget,
     policy::{LimitUsed, VelocityLimit},
-    usage::CountedFor,
+    usage::VelocityGroup,
 };
 
 use super::{Application, Call, Failure, Operation, operation::get_with_query, views};
@@ -48,8 +48,8 @@ impl Application {
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
             let mut groups = state.usage.groups();
-            groups.insert(CountedFor::All);
-            groups.extend(client.map(CountedFor::Client));
+            groups.insert(VelocityGroup::All);
+            groups.extend(client.map(VelocityGroup::Client));
             let used = governance.policy.limits_used(
                 &state.usage,
                 (&state.wallets, &state.clients),
@@ -64,18 +64,18 @@ impl Application {
 fn limit_view(state: &State, governance: &ActiveGovernance, used: &LimitUsed) -> views::LimitUsed {
     let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
-        CountedFor::Wallet(id) => {
+        VelocityGroup::Wallet(id) => {
             ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id)))
         }
-        CountedFor::Client(id) => {
+        VelocityGroup::Client(id) => {
             ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id)))
         }
-        CountedFor::Destination(network, address) => {
+        VelocityGroup::Destination(network, address) => {
             let label = governance.policy.label(*network, address);
             ("destination", Some(address.to_string()), label.map(ToString::to_string))
         }
-        CountedFor::Initiator(id) => ("initiator", Some(id.to_string()), None),
-        CountedFor::All => ("all", None, None),
+        VelocityGroup::Initiator(id) => ("initiator", Some(id.to_string()), None),
+        VelocityGroup::All => ("all", None, None),
     };
 
     let (max, unit) = match used.max {

@@ -12,7 +12,7 @@ use strongroom_domain::{
     check_label,
     governance::Role,
     labels::LabelTarget,
-    next_path, node_room,
+    next_path, node_headroom,
     policy::Label,
     transfer::{InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Tier},
@@ -264,7 +264,7 @@ impl Application {
         amount: Amount,
         given: views::AddressGiven,
     ) -> Result<views::AddressGiven, Failure> {
-        let room = self.bus().read(|state| node_room(state, wallet))?;
+        let room = self.bus().read(|state| node_headroom(state, wallet))?;
         if amount > room {
             let reason = format!("the node may get {room} more at the moment, not {amount}");
             return Err(Refusal::new(ErrorCode::OwnNode, reason).into());

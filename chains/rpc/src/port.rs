@@ -72,7 +72,7 @@ pub trait ChainNode: Any + Send + Sync {
     /// Returns the timestamp of the newest finalized block. A transaction that expired before then
     /// can never be mined. `None` on networks that don't rely on expiry to rule out an earlier
     /// attempt.
-    fn final_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
+    fn finalized_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
         Box::pin(async { Ok(None) })
     }
 

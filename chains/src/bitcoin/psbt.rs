@@ -150,13 +150,13 @@ impl UnsignedTx {
         if expected != psbt {
             return Err(DecodeError::UnknownField);
         }
-        check_money(chain, spent.iter().map(|(utxo, _)| utxo), &psbt.unsigned_tx)?;
+        check_money_range(chain, spent.iter().map(|(utxo, _)| utxo), &psbt.unsigned_tx)?;
         Ok(Self { chain, psbt, spent })
     }
 }
 
 /// Verifies that the outputs don't exceed the inputs, and that both are within the total supply.
-pub(super) fn check_money<'a>(
+pub(super) fn check_money_range<'a>(
     chain: &Chain,
     spent: impl Iterator<Item = &'a TxOut>,
     transaction: &Transaction,

@@ -87,7 +87,7 @@ pub enum SelectionError {
 /// Change below the dust limit goes to the fee. If that would exceed the max fee, another UTXO is
 /// added so that the change is large enough for its own output.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
-    let goal = Goal::from_request(request)?;
+    let goal = SelectionTarget::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
         request.keep.iter().map(|utxo| (&utxo.outpoint, utxo)).collect();
     let mut candidates = candidates(request).into_iter();
@@ -131,7 +131,7 @@ fn candidates<'a>(request: &SelectionRequest<'a>) -> Vec<&'a Utxo> {
 }
 
 /// A validated request, with its amounts and dust limits in base units.
-struct Goal<'a> {
+struct SelectionTarget<'a> {
     request: &'a SelectionRequest<'a>,
     amount: u64,
     /// The first destination's dust limit. For a batch, the code that forms it checks each payment.
@@ -142,7 +142,7 @@ struct Goal<'a> {
     min_change: u64,
 }
 
-impl<'a> Goal<'a> {
+impl<'a> SelectionTarget<'a> {
     fn from_request(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
         let min_rate = request.chain.relay_rate;
         if request.rate < min_rate {

@@ -29,8 +29,8 @@ const MAX_CHARACTERS: usize = 128;
 
 // Address types occupy the header's high four bits. A type's lowest bit marks a script payment
 // credential.
-const KEY_AND_STAKE: u8 = 0x00;
-const KEY_ALONE: u8 = 0x60;
+const BASE_TYPE: u8 = 0x00;
+const ENTERPRISE_TYPE: u8 = 0x60;
 const SCRIPT: u8 = 0x10;
 
 /// The domain separator for synthetic stake credentials.
@@ -106,7 +106,7 @@ pub(super) fn from_key(network: Network, key: &[u8]) -> Result<Address, KeyError
     // Verifies that the key is a point on the curve.
     let key = ed25519::child(key, None)?;
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
-    let bytes = [&[KEY_ALONE | chain.id][..], &hash_of(&key)].concat();
+    let bytes = [&[ENTERPRISE_TYPE | chain.id][..], &hash_of(&key)].concat();
     encode(chain, &bytes).map_err(|_| KeyError)
 }
 
@@ -125,7 +125,7 @@ pub(super) fn at(
     let branch = path.branch.number().to_be_bytes();
     let index = path.index.to_be_bytes();
     let stake = hash_of(&[HASH_PREFIX, &branch, &index].concat());
-    let kind = KEY_AND_STAKE | chain.id;
+    let kind = BASE_TYPE | chain.id;
     let bytes = [&[kind][..], &hash_of(&spending_key), &stake].concat();
     Ok(encode(chain, &bytes).map_err(|_| KeyError)?)
 }

@@ -102,7 +102,7 @@ impl ChainFamily for Cardano {
             OutputSummary::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
-        if add_up(spent_amounts)? != total {
+        if sum_by_asset(spent_amounts)? != total {
             return Err(bad("its outputs and fee don't add up to the UTXO amounts in the log"));
         }
         let cost = Amount::new(transaction.fee.into()).checked_add(lovelace_with_tokens);
@@ -250,12 +250,12 @@ impl OutputSummary {
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             payments.extend(tokens.into_iter().map(payment));
         }
-        Ok(Self { payments, lovelace_with_tokens, total: add_up(total)? })
+        Ok(Self { payments, lovelace_with_tokens, total: sum_by_asset(total)? })
     }
 }
 
 /// Adds up amounts by asset.
-fn add_up(
+fn sum_by_asset(
     amounts: impl IntoIterator<Item = (Asset, Amount)>,
 ) -> Result<AssetAmounts, TransactionError> {
     let mut sums = AssetAmounts::new();

@@ -31,16 +31,16 @@ pub(crate) fn extended_key_kind(network: Network) -> NetworkKind {
 /// key at the address's path.
 enum Derivation {
     /// Every address, including the omnibus address, uses a child key (FROST for Taproot).
-    Tree,
+    ChildKeysOnly,
     /// The omnibus address uses the root key, and the others use child keys (DKLs23, and FROST for
     /// Ed25519).
-    WithChildren,
+    RootAndChildren,
     /// Only the root key can sign, because it is in an HSM or Vault, which derives no child keys.
     ///
     /// On most networks, such a wallet has a single address. Two networks allow distinct addresses
     /// for the same key: on Cardano they differ in a synthetic stake credential, and on Bitcoin
     /// Cash each is a P2SH address whose redeem script embeds the address path.
-    Alone,
+    RootKeyOnly,
     /// Multisig: an address has no single key. Each cosigner derives a child of its own key, as the
     /// descriptor specifies.
     Cosigners,
@@ -62,10 +62,10 @@ pub enum NoKey {
 
 const fn derivation(protocol: Protocol) -> Derivation {
     match protocol {
-        Protocol::FrostSecp256k1Tr => Derivation::Tree,
-        Protocol::Dkls23Secp256k1 | Protocol::FrostEd25519 => Derivation::WithChildren,
+        Protocol::FrostSecp256k1Tr => Derivation::ChildKeysOnly,
+        Protocol::Dkls23Secp256k1 | Protocol::FrostEd25519 => Derivation::RootAndChildren,
         Protocol::Pkcs11Secp256k1 | Protocol::Pkcs11Ed25519 | Protocol::VaultEd25519 => {
-            Derivation::Alone
+            Derivation::RootKeyOnly
         }
         Protocol::MultisigP2wsh | Protocol::MultisigP2tr => Derivation::Cosigners,
         Protocol::Pkcs11P256 | Protocol::Pkcs11Rsa2048 => Derivation::None,
@@ -80,13 +80,13 @@ pub(crate) fn point_at(
 ) -> Result<[u8; 33], NoKey> {
     let no_key = NoKey::Protocol { protocol, path };
     match derivation(protocol) {
-        Derivation::WithChildren | Derivation::Alone if path == AddressPath::OMNIBUS => {
+        Derivation::RootAndChildren | Derivation::RootKeyOnly if path == AddressPath::OMNIBUS => {
             Ok(GroupKey::from_bytes(key)?.to_bytes())
         }
-        Derivation::Tree | Derivation::WithChildren => {
+        Derivation::ChildKeysOnly | Derivation::RootAndChildren => {
             Ok(GroupKey::from_bytes(key)?.child(KeyPath::from(path))?.to_bytes())
         }
-        Derivation::Alone | Derivation::Cosigners | Derivation::None => Err(no_key),
+        Derivation::RootKeyOnly | Derivation::Cosigners | Derivation::None => Err(no_key),
     }
 }
 
@@ -101,8 +101,10 @@ pub fn describe_path(
     let uses_root_key = path == AddressPath::OMNIBUS && Chain::for_network(network).is_err();
     match derivation(protocol) {
         Derivation::Cosigners => format!("{path} below every cosigner of key {key}"),
-        Derivation::WithChildren | Derivation::Alone if uses_root_key => format!("m of key {key}"),
-        Derivation::Tree | Derivation::WithChildren | Derivation::Alone => {
+        Derivation::RootAndChildren | Derivation::RootKeyOnly if uses_root_key => {
+            format!("m of key {key}")
+        }
+        Derivation::ChildKeysOnly | Derivation::RootAndChildren | Derivation::RootKeyOnly => {
             format!("m/{path} of key {key}")
         }
         Derivation::None => format!("m of key {key}"),

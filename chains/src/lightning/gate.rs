@@ -44,7 +44,7 @@ pub struct GateEvent {
 }
 
 /// Returns event 0, which precedes all real events like a genesis block.
-pub fn beginning() -> BlockRef {
+pub fn genesis_block() -> BlockRef {
     BlockRef { height: 0, hash: "0".repeat(64).into() }
 }
 

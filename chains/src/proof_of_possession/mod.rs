@@ -86,8 +86,12 @@ pub fn check_proven(
     let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
         return Err(ProofOfPossessionError::NoKey);
     };
-    let text =
-        approval_message::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
+    let text = approval_message::proof_of_possession(
+        governance.log,
+        id,
+        proven.epoch,
+        active.proof_identity(),
+    );
     verify_proof(active, proven.epoch, &text, &proven.signatures)
 }
 

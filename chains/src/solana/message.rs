@@ -135,7 +135,7 @@ impl<'a> Message<'a> {
     }
 
     fn read(bytes: &'a [u8]) -> Option<Self> {
-        let mut rest = Rest(bytes);
+        let mut rest = ByteCursor(bytes);
         let [signer_count, _read_only_signers, _read_only_others, account_count] = rest.take()?;
         let keys: Vec<Key> = (0..account_count).map(|_| rest.take()).collect::<Option<_>>()?;
         let signers =
@@ -154,9 +154,9 @@ impl<'a> Message<'a> {
 }
 
 /// A cursor over the unread bytes.
-struct Rest<'a>(&'a [u8]);
+struct ByteCursor<'a>(&'a [u8]);
 
-impl<'a> Rest<'a> {
+impl<'a> ByteCursor<'a> {
     fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (taken, rest) = self.0.split_first_chunk()?;
         self.0 = rest;

@@ -61,7 +61,7 @@ pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
             deployment: deployment(&account, &transaction.bounds, deployment_signature),
             instead: invocation(
                 &account.address,
-                &transaction.instead_of_deployment(),
+                &transaction.noop_at_nonce_zero(),
                 Some(instead_signature),
             ),
         }),

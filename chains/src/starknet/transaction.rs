@@ -142,20 +142,20 @@ impl Transaction {
 
     /// Returns a transaction that consumes nonce 0 and makes no call. Deployment is permissionless,
     /// so this is needed if a third party has deployed the account first.
-    pub(super) const fn instead_of_deployment(&self) -> Self {
+    pub(super) const fn noop_at_nonce_zero(&self) -> Self {
         Self { nonce: 0, bounds: self.bounds, pays: None }
     }
 
     /// Returns the hashes that the account's key must sign, starting with this transaction's own.
     ///
-    /// A first payment adds two: the account's deployment and [`Self::instead_of_deployment`]. Both
+    /// A first payment adds two: the account's deployment and [`Self::noop_at_nonce_zero`]. Both
     /// use nonce 0, so at most one of them can take effect.
     pub(super) fn messages(&self, account: &Account) -> Vec<Word> {
         let mut messages = vec![self.hash(account)];
         if self.is_first() {
             let more = [poseidon(&account.constructor), account.chain.class, SALT];
             messages.push(hash(account, &self.bounds, b"deploy_account", 0, &more));
-            messages.push(self.instead_of_deployment().hash(account));
+            messages.push(self.noop_at_nonce_zero().hash(account));
         }
         messages
     }

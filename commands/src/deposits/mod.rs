@@ -143,7 +143,7 @@ fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> boo
     let id = DepositId::derive(network, place);
     state.has_deposit_in_block(id)
         || state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
-        || state.may_have_forgotten(id, network, height)
+        || state.may_have_pruned(id, network, height)
 }
 
 /// Whether an open discrepancy may include a new deposit of this block. Until users have decided about it, the domain
@@ -156,7 +156,7 @@ fn is_disputed(
 ) -> bool {
     let may_be_included = |DepositSeen { wallet, asset, place, .. }: DepositSeen| {
         !is_recorded(state, network, &place, block.at.height)
-            && state.reconciliation.must_wait_for_decision(wallet, asset, block.at.height)
+            && state.reconciliation.is_blocked_by_surplus(wallet, asset, block.at.height)
     };
     let mut deposits =
         block.arrivals.iter().filter_map(|arrival| index.deposit(state, arrival, &block.at));
@@ -592,7 +592,7 @@ impl Reader<'_> {
             return Ok(None);
         }
         // The cursor was lost, or a node gave the block a week late.
-        if self.bus().read(|state| state.may_have_forgotten(id, self.network, at.height)) {
+        if self.bus().read(|state| state.may_have_pruned(id, self.network, at.height)) {
             let network = self.network;
             let height = at.height;
             tracing::info!(%network, height, deposit = %id, "too old to tell whether it was credited");

@@ -14,7 +14,7 @@ use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, InternalTransferLimits, ProposalId, Refusal,
     State, WalletId,
     governance::Role,
-    is_being_refilled, is_excess_moving, max_balance_of, max_internal_transfer_cost,
+    has_open_rebalance, is_being_refilled, max_balance_of, max_internal_transfer_cost,
     policy::{MaxBalance, RuleEffect},
     wallet::{ActiveWallet, Funds, OutPoint, Utxo},
 };
@@ -112,7 +112,7 @@ fn move_excess(
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
-    if is_excess_moving(state, wallet, max_balance) {
+    if has_open_rebalance(state, wallet, max_balance) {
         return Ok(Step::Wait(StateReason::new(
             "an internal transfer to the colder wallet that is not over",
         )));

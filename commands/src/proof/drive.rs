@@ -85,7 +85,7 @@ impl Proofs {
             self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(wait)?;
         let text =
-            approval_message::proof_of_possession(log, key, active.epoch, active.proven_as());
+            approval_message::proof_of_possession(log, key, active.epoch, active.proof_identity());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.prove_by_cosigners(active, &text).await;
         }

@@ -489,9 +489,10 @@ fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
 fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> {
     let Liquidity { total, can_send, can_receive, .. } = liquidity;
     if can_send.units().saturating_mul(10) < total.units() {
-        let brief = |amount| Tokens::default().brief(amount, network.native_asset());
-        let can_send = brief(*can_send);
-        let total = brief(*total);
+        let display_amount =
+            |amount| Tokens::default().display_amount(amount, network.native_asset());
+        let can_send = display_amount(*can_send);
+        let total = display_amount(*total);
         return Some(format!("our node has {total}, and can send only {can_send}"));
     }
     can_receive.is_zero().then(|| "our node can receive nothing".to_owned())

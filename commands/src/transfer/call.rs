@@ -165,7 +165,7 @@ impl Transfers {
         let Some(taken) = taken.filter(|taken| *taken != approved) else { return Ok(None) };
         let describe = |sums: &AssetAmounts| {
             let parts: Vec<_> =
-                sums.iter().map(|(asset, sum)| tokens.brief(*sum, *asset)).collect();
+                sums.iter().map(|(asset, sum)| tokens.display_amount(*sum, *asset)).collect();
             if parts.is_empty() { "no tokens".to_owned() } else { parts.join(" and ") }
         };
         let reason = format!(

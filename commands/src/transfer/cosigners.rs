@@ -106,7 +106,7 @@ impl StoredAttempt {
         let Some(transfer) = state.transfers.get(&id) else {
             return refuse(ErrorCode::TransferState, "there is no such transfer");
         };
-        let Transfer::Signing(attempts) = transfer else { return Ok(transfer.not_now()?) };
+        let Transfer::Signing(attempts) = transfer else { return Ok(transfer.wrong_state()?) };
         let key = lookup::key(state, attempts.current.key)?.active()?.clone();
         match key.plan.protocol.scheme() {
             KeyScheme::Multisig => Ok(Self {

@@ -10,7 +10,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, Refusal, State,
-    Timestamp, UserId, WalletId, decide, judge,
+    Timestamp, UserId, WalletId, decide, evaluate_policy,
     policy::{PolicyRule, RuleEffect},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
@@ -127,7 +127,7 @@ fn with_highest_max_fee(
 ) -> Option<TransferRequest> {
     let policy = &state.governance.in_force().ok()?.policy;
     let client = state.accounts.get(&intent.account)?.active().ok()?.client;
-    let decision = judge(state, policy, intent, (initiator, client, now, None)).ok()?;
+    let decision = evaluate_policy(state, policy, intent, (initiator, client, now, None)).ok()?;
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {

@@ -19,7 +19,7 @@ const MAX_HOST_BYTES: usize = 253;
 /// The UP and UV flags (§6.1): the user was present, and the authenticator verified them.
 const PRESENT_AND_VERIFIED: u8 = 0b0000_0101;
 /// The AT and ED flags: attested credential data or extensions follow. We request neither.
-const MORE_FOLLOWS: u8 = 0b1100_0000;
+const AT_AND_ED_FLAGS: u8 = 0b1100_0000;
 const BACKUP_ELIGIBLE: u8 = 0b0000_1000;
 const BACKED_UP: u8 = 0b0001_0000;
 
@@ -88,7 +88,7 @@ fn is_authenticator_data_valid(authenticator_data: &Bytes, rp_id: &str) -> bool 
     let flags = *flags;
     *rp_id_hash == Digest::sha256(rp_id.as_bytes()).0
         && flags & PRESENT_AND_VERIFIED == PRESENT_AND_VERIFIED
-        && flags & MORE_FOLLOWS == 0
+        && flags & AT_AND_ED_FLAGS == 0
         // Level 3 §6.1.3: only eligible credentials can be backed up.
         && (flags & BACKED_UP == 0 || flags & BACKUP_ELIGIBLE != 0)
 }

@@ -36,7 +36,7 @@ pub fn approval(
         .line("")
         .and(opened.subject.question().text(state, names))
         .line("")
-        .field("Asked by:", asked_by(opened.initiator))
+        .field("Asked by:", describe_initiator(opened.initiator))
         .and(needed_quorums(&opened.quorums))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
         .field("Valid until:", opened.expires_at)
@@ -63,7 +63,7 @@ pub(super) fn auto_approver_note(state: &State, approver: UserId) -> &'static st
 }
 
 /// Describes a proposal's initiator. The server initiates only wallet refills.
-pub(super) fn asked_by(id: UserId) -> Phrase {
+pub(super) fn describe_initiator(id: UserId) -> Phrase {
     if id == UserId::SERVER {
         return phrase!("the server, because one of our wallets runs low");
     }

@@ -6,7 +6,7 @@
 
 use super::{
     Message, Names, Phrase, ProposalContext,
-    approval::{asked_by, auto_approver_note, time_lock},
+    approval::{auto_approver_note, describe_initiator, time_lock},
     phrase, quantity,
 };
 use crate::{
@@ -56,7 +56,7 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
             .line("")
             .field("Proposals:", list.len())
             .and(totals(state, list))
-            .and(unusual_numbers(list))
+            .and(flagged_items_line(list))
             .line("")
             .line("For all of them")
             .lines(&shared)
@@ -88,7 +88,7 @@ fn describe(state: &State, opened: &Opened) -> Message {
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
     let question = opened.subject.question().text(state, names);
     question
-        .field("Asked by:", asked_by(opened.initiator))
+        .field("Asked by:", describe_initiator(opened.initiator))
         .field("Needs:", phrase!("{} approvers", Phrase::join(" and ", needs)))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
 }
@@ -132,7 +132,7 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
 
 /// Returns a line with the numbers of the transfers that carry a warning, so that the approver
 /// doesn't miss one in a long list.
-fn unusual_numbers(list: &[ListedProposal<'_>]) -> Message {
+fn flagged_items_line(list: &[ListedProposal<'_>]) -> Message {
     let mut numbers = Vec::new();
     for (listed, number) in list.iter().zip(1_usize..) {
         if let Subject::Transfer(transfer) = &listed.opened.subject

@@ -138,7 +138,7 @@ pub(super) fn authorized(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     // Once the log has the attempt's signature, there is no reason to sign it again.
-    let Transfer::Signing(attempts) = transfer else { return transfer.not_now() };
+    let Transfer::Signing(attempts) = transfer else { return transfer.wrong_state() };
     if attempts.current.attempt != attempt {
         return ErrorCode::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
     }

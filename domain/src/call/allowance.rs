@@ -72,7 +72,7 @@ impl Call {
 
 impl State {
     /// Records a newly requested grant or revocation. Ignores other internal transfers.
-    pub(crate) fn note_allowance_transfer(&mut self, requested: &InternalRequested) {
+    pub(crate) fn track_allowance(&mut self, requested: &InternalRequested) {
         let InternalRequested { intent, internal } = requested;
         let Some(call) = internal.allows else { return };
         if let Some(allowance) = self.allowances.get_mut(&call) {
@@ -92,7 +92,7 @@ impl State {
     }
 
     /// Updates a call's allowance after an event of `id`, which is its grant or its revocation.
-    pub(crate) fn follow_allowance(&mut self, call: TransferId, id: TransferId) {
+    pub(crate) fn update_allowance(&mut self, call: TransferId, id: TransferId) {
         let Some(allowance) = self.allowances.get_mut(&call) else { return };
         let transfer = self.transfers.get(&id).unwrap_or(&Transfer::Unknown);
         if id == allowance.grant {
@@ -104,7 +104,7 @@ impl State {
                 allowance.grant_nonce = Some(nonce);
             }
             // A grant that was never signed can't reach the chain, so there is nothing to revoke.
-            allowance.is_over |= transfer.came_to_nothing();
+            allowance.is_over |= transfer.ended_unsigned();
         } else {
             // `id` is the revocation. A reorg can undo its confirmation, which resets `is_over`.
             allowance.is_over = transfer.is_confirmed();
@@ -128,7 +128,7 @@ impl State {
     ///
     /// A call with an allowance never does, because its contract could take the tokens without
     /// being called.
-    pub fn frees_limits(&self, id: TransferId) -> bool {
-        self.transfer(id).came_to_nothing() && !self.allowances.contains_key(&id)
+    pub fn releases_velocity(&self, id: TransferId) -> bool {
+        self.transfer(id).ended_unsigned() && !self.allowances.contains_key(&id)
     }
 }

@@ -39,7 +39,7 @@ fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
 pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest, Refusal> {
     let governance = state.governance.in_force()?;
     let transfer = state.transfer(id);
-    let Transfer::Approved(request) = transfer else { return transfer.not_now() };
+    let Transfer::Approved(request) = transfer else { return transfer.wrong_state() };
     let intent = &request.intent;
     let wallet = state.active_wallet(intent.wallet)?;
     let key = state.key(wallet.key).active()?;
@@ -288,7 +288,7 @@ fn copy_to_member(
             .and(payment::fulfill(state, member.proposal)),
         E::Reverted(_) => {
             let transfer = state.transfer(id);
-            let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
+            let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
             event_of(id, event.clone()).and(holds::restore(state, payment)?)
         }
         E::CanceledOnChain(canceled_on_chain) => {

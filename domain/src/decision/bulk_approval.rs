@@ -123,7 +123,7 @@ fn approve_one(
 
 /// Explains why a bulk approval skipped proposal `id`. `state` must be the state after that bulk
 /// approval.
-pub fn why_left_out(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
+pub fn explain_skipped(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
     let check = || {
         can_vote(state, id, user, now)?;
         let Opened { subject, initiator, quorums, .. } =

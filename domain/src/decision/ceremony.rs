@@ -78,7 +78,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     let text =
         approval_message::confirmation(governance.log, id, *signer, public_key, public_package);
     let key = state.key(id);
-    let Some(plan) = key.plan() else { return key.not_now() };
+    let Some(plan) = key.plan() else { return key.wrong_state() };
     if !plan.protocol.is_public_key(public_key)
         || !signers::has_signed(state, *signer, &text, signature)?
     {
@@ -109,7 +109,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
         let reason = "the ceremony awaits its approval: cancel its proposal instead";
         return ErrorCode::KeyState.refuse(reason);
     }
-    let Key::Ceremony(ceremony) = key else { return key.not_now() };
+    let Key::Ceremony(ceremony) = key else { return key.wrong_state() };
     let failed = state.decide_key(id, key::Command::Fail { reason: reason.to_owned() })?;
     Ok(failed.and(proposal::void(state, ceremony.proposal, reason)?))
 }

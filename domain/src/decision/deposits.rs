@@ -39,7 +39,7 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
                        resolve that, if it is open, to credit the deposit instead";
         return ErrorCode::DiscrepancyState.refuse(reason);
     }
-    if state.may_have_forgotten(id, network, height) {
+    if state.may_have_pruned(id, network, height) {
         let reason = format!(
             "deposits in block {height} are forgotten, so this one may have been credited: if the log lacks it, \
              reconciliation finds a discrepancy"
@@ -97,7 +97,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     check_admitted(state, seen.asset)?;
     if !seen.asset.is_native()
         && wallet.network.funds().has_utxos()
-        && seen.place != DepositSeen::place_in(DepositSeen::transaction(&seen.place), seen.asset)
+        && seen.place
+            != DepositSeen::token_locator(DepositSeen::transaction(&seen.place), seen.asset)
     {
         let reason = "the place of a token in a UTXO is `<outpoint>#<symbol>`";
         return ErrorCode::DepositState.refuse(reason);
@@ -143,7 +144,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
 
 /// Records and credits a deposit that a quorum approved, in one step. It was already confirmed when
 /// reconciliation found it.
-pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> DecisionResult {
+pub(crate) fn record_and_credit(state: &State, seen: &DepositSeen) -> DecisionResult {
     let network = state.active_wallet(seen.wallet)?.network;
     let id = DepositId::derive(network, &seen.place);
     if state.deposits.contains_key(&id) {
@@ -211,7 +212,7 @@ fn tokens_in_same_output<'a>(
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
     let network = native.asset.network();
     let tokens = state.policy()?.tokens.on(network).filter_map(|(asset, _)| {
-        let id = DepositId::derive(network, &DepositSeen::place_in(&native.place, asset));
+        let id = DepositId::derive(network, &DepositSeen::token_locator(&native.place, asset));
         // Skip reverted deposits: a compromised server could invent a token deposit, and revert it
         // before observers check it.
         let deposit = state.deposits.get(&id).filter(|_| state.has_deposit_in_block(id))?;

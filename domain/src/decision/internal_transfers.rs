@@ -126,7 +126,7 @@ pub(super) fn request(
     check_receiver(state, to)?;
     let command = transfer::Command::RequestInternal(requested.clone().into());
     let events = state.decide_transfer(intent.transfer, command)?;
-    Ok(events.and(holds::place(state, intent, &intent.fee_alone())?))
+    Ok(events.and(holds::place(state, intent, &intent.max_fee_amounts())?))
 }
 
 /// Refuses to cancel an internal transfer if the fee budget no longer covers that. Other transfers
@@ -157,7 +157,7 @@ fn check_destination(
     requested: &InternalRequested,
     limits: &InternalTransferLimits,
 ) -> Result<(), Refusal> {
-    let collecting_wallet = if goes_to_colder(requested) {
+    let collecting_wallet = if is_rebalance(requested) {
         max_balance::check_excess(state, requested)?;
         requested.internal.to
     } else {
@@ -165,7 +165,7 @@ fn check_destination(
     };
     match gas_top_up_path(state, requested, collecting_wallet)? {
         Some(address) => check_gas(state, wallet, &requested.intent, address, limits),
-        None => check_worth(state, &requested.intent),
+        None => check_economical(state, &requested.intent),
     }
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
 
 /// Returns whether the transfer moves the excess over a max balance to a colder wallet. Unlike
 /// other internal transfers, it can have change.
-fn goes_to_colder(requested: &InternalRequested) -> bool {
+fn is_rebalance(requested: &InternalRequested) -> bool {
     requested.internal.rotation.is_none() && requested.internal.to != requested.intent.wallet
 }
 
@@ -256,7 +256,7 @@ fn check_gas(
 /// Checks that an internal transfer is worth its fee. For the native asset, at least 20 times the
 /// max fee must arrive. For a token, whose fee is paid in the native asset, the policy sets a
 /// minimum amount.
-fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
+fn check_economical(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Intent { asset, amount, subtract_fee, max_fee, .. } = *intent;
     if asset.is_native() {
         if subtract_fee && max_fee <= max_internal_transfer_cost(amount) {
@@ -286,7 +286,7 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
             let sum =
                 free_utxos.clone().try_fold(Amount::ZERO, |sum, utxo| sum.checked_add(utxo.amount));
             let is_enough = sum.is_some_and(|sum| {
-                sum == intent.amount || (goes_to_colder(requested) && sum > intent.amount)
+                sum == intent.amount || (is_rebalance(requested) && sum > intent.amount)
             });
             if free_utxos.count() != outpoints.len() || !is_enough || outpoints.is_empty() {
                 return refuse("its UTXOs must be free, and together worth its amount");

@@ -58,8 +58,9 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
             && is_in_use(state, *other)
     };
     // Stop before clients and accounts, which sort last and can number a million.
-    let mut wallets_and_signers = state.labels.all().take_while(|(other, _)| other.is_relied_on());
-    if labeled.is_relied_on()
+    let mut wallets_and_signers =
+        state.labels.all().take_while(|(other, _)| other.needs_quorum_to_edit());
+    if labeled.needs_quorum_to_edit()
         && let Some((other, _)) = wallets_and_signers.find(is_other)
     {
         let reason = format!("{label} is the label of {} {}", other.kind(), other.id());

@@ -53,7 +53,7 @@ pub fn max_balance_of(
 }
 
 /// Whether a transfer of the excess from wallet `id` to its colder wallet is already in flight.
-pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
+pub fn has_open_rebalance(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
     state.transfers_from(id).any(|(_, request)| {
         request.internal.as_ref().is_some_and(|internal| internal.to == max_balance.colder)
             && request.intent.asset == max_balance.asset
@@ -71,7 +71,7 @@ pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Resu
     else {
         return refuse(format!("the policy sends nothing from there to wallet {}", internal.to));
     };
-    if is_excess_moving(state, intent.wallet, &max_balance) {
+    if has_open_rebalance(state, intent.wallet, &max_balance) {
         return refuse("another internal transfer to the colder wallet is not over");
     }
     let free = state.active_wallet(intent.wallet)?.funds.free(intent.asset);

@@ -43,7 +43,7 @@ mod wallets;
 pub use accounts::{can_credit, credited_account};
 pub use batch::{check_batchable, form_batch};
 pub use bulk_approval::{
-    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, why_left_out,
+    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
 };
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
@@ -51,18 +51,20 @@ pub use internal_transfers::InternalTransferLimits;
 pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
-pub use max_balance::{is_being_refilled, is_excess_moving, max_balance_of};
+pub use max_balance::{has_open_rebalance, is_being_refilled, max_balance_of};
 pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
 };
-pub use own_node::node_room;
+pub use own_node::node_headroom;
 pub(crate) use payment::{check_attempt, check_released};
 pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
-pub use request::judge;
+pub use request::evaluate_policy;
 pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
 pub(crate) use screening::check_transfer as check_cleared;
-pub use screening::{ScreeningStatus, checks_of, newest_result, objection, screening_status};
+pub use screening::{
+    ScreeningStatus, checks_of, newest_result, permanent_refusal, screening_status,
+};
 pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;

@@ -313,7 +313,7 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
 
 /// Checks that `fact` is eligible for manual confirmation by compliance officers: it requires
 /// observers, is not part of a proof of reserves, and has not been confirmed that way already.
-pub(crate) fn check_open_to_officers(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
+pub(crate) fn check_manual_eligible(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     let reason = if matches!(fact, AttestedFact::Reserve { .. }) {
         "a proof of reserves counts only what observers have seen"
     } else if required(state, fact).is_none_or(|observers| observers == 0) {

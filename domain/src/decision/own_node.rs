@@ -17,7 +17,7 @@ use crate::{
     wallet::{ActiveWallet, OutPoint},
 };
 
-/// A `limit` for [`room_up_to`] under which only the wallet's max balance applies.
+/// A `limit` for [`headroom_up_to`] under which only the wallet's max balance applies.
 const UNLIMITED: Amount = Amount::MAX;
 
 /// Returns the policy's gas station for `network`, and its settings for the node.
@@ -39,16 +39,16 @@ fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode)
 ///
 /// [`ErrorCode::OwnNode`] if the policy has no node for the network or no max balance for the
 /// wallet.
-pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
+pub fn node_headroom(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     let network = state.active_wallet(id)?.network;
     let (gas_station, _) = node_rules(state, network)?;
     let own = state.active_account(gas_station.account)?.available();
-    room_up_to(state, id, own)
+    headroom_up_to(state, id, own)
 }
 
 /// Returns how much more the node may receive before it reaches `limit` or the wallet's max
 /// balance, whichever is lower.
-fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
+fn headroom_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
     let wallet = state.active_wallet(id)?;
     let asset = wallet.network.native_asset();
     let policy = state.policy()?;
@@ -74,7 +74,7 @@ fn node_balance(state: &State, network: Network) -> Amount {
 
 /// Returns the total of refills that the node has not yet reported, from those awaiting approval to
 /// those already confirmed on chain.
-fn refills_under_way(state: &State, network: Network, node_address: &Address) -> Amount {
+fn refills_in_flight(state: &State, network: Network, node_address: &Address) -> Amount {
     let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));
     let coming = open.filter(|transfer| !has_arrived(state, network, transfer));
     let requests = coming
@@ -165,9 +165,9 @@ fn check_inflow(
     let (gas_station, _) = node_rules(state, network)?;
     // The institution's own deposits need no cover, so only the max balance limits them.
     let room = if gas_station.account == account {
-        room_up_to(state, wallet, UNLIMITED)
+        headroom_up_to(state, wallet, UNLIMITED)
     } else {
-        node_room(state, wallet)
+        node_headroom(state, wallet)
     }?;
     if amount <= room {
         return Ok(());
@@ -188,7 +188,7 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
         let is_refill =
             gas_station.node.as_ref().is_some_and(|node| node.funding == intent.destination);
         if is_refill && intent.network != *network {
-            let room = room_for_refill(state, *network, &intent.destination)?;
+            let room = refill_headroom(state, *network, &intent.destination)?;
             if intent.account != gas_station.account || intent.amount > room {
                 return ErrorCode::OwnNode.refuse(format!(
                     "the node may get {room} more, and only from the institution's account {}",
@@ -198,7 +198,7 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
         } else if intent.account == gas_station.account && intent.network != *network {
             // Payments made by the node itself are exempt: they reduce its balance and its cover
             // equally.
-            let outgoing = intent.set_aside()?.get(&intent.asset).copied().unwrap_or_default();
+            let outgoing = intent.to_reserve()?.get(&intent.asset).copied().unwrap_or_default();
             check_covered(state, *network, gas_station.account, outgoing)?;
         }
     }
@@ -236,16 +236,16 @@ fn check_covered(
 
 /// Returns the largest refill that the node may receive, allowing for those in flight. Zero if the
 /// network has no wallet.
-fn room_for_refill(
+fn refill_headroom(
     state: &State,
     network: Network,
     node_address: &Address,
 ) -> Result<Amount, Refusal> {
-    let coming = refills_under_way(state, network, node_address);
+    let coming = refills_in_flight(state, network, node_address);
     let mut least: Option<Amount> = None;
     for (id, _) in wallets_on(state, network) {
-        let below_max_balance = room_up_to(state, id, UNLIMITED)?.checked_sub(coming);
-        let room = node_room(state, id)?.min(below_max_balance.unwrap_or(Amount::ZERO));
+        let below_max_balance = headroom_up_to(state, id, UNLIMITED)?.checked_sub(coming);
+        let room = node_headroom(state, id)?.min(below_max_balance.unwrap_or(Amount::ZERO));
         least = Some(least.map_or(room, |least| least.min(room)));
     }
     Ok(least.unwrap_or(Amount::ZERO))

@@ -117,7 +117,7 @@ pub(super) fn authorize(
     let reserve_balance = |account_nonce, own_pays_fee| {
         let transfer = id;
         let from = request.sender();
-        let sums = intent.set_aside()?;
+        let sums = intent.to_reserve()?;
         let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, sums };
         Ok::<_, Refusal>(wallet::Command::ReserveBalance(reserved))
     };
@@ -153,7 +153,7 @@ pub(super) fn record_partial(
     partial: PartiallySigned,
 ) -> DecisionResult {
     let transfer = state.transfer(id);
-    let Some(attempts) = transfer.attempts() else { return transfer.not_now() };
+    let Some(attempts) = transfer.attempts() else { return transfer.wrong_state() };
     let key = state.key(attempts.current.key).existing()?;
     let cosigner_count = match key.plan.protocol.scheme() {
         KeyScheme::Multisig => key.participants.len().saturating_add(key.cosigners.len()),

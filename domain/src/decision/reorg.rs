@@ -15,7 +15,7 @@ use crate::{
 /// Reverts a confirmed payment whose block the server reports is no longer on the chain.
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
-    let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
+    let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
     let events = state.decide_transfer(id, transfer::Command::Revert)?;
     own_node::check_reverted_withdrawal(state, payment)?;
     Ok(events

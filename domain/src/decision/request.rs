@@ -20,7 +20,7 @@ use crate::{
     proposal::{ProposedTransfer, check_expiry},
     transfer::{self, Requested, TransferRequest},
     usage::LateRequests,
-    wallet::paid_successor,
+    wallet::destination_successor,
 };
 use uuid::Uuid;
 
@@ -134,13 +134,13 @@ pub(super) fn transfer_subject(
     let governance = state.governance.in_force()?;
     let listed = governance.policy.listed(intent.network(), &intent.destination);
     let label = listed.map(|destination| destination.label.clone());
-    let own_at_successor =
-        || paid_successor(&state.wallets, intent).map(|_| Label::own_at_successor());
+    let successor_address =
+        || destination_successor(&state.wallets, intent).map(|_| Label::successor_address());
     let own_wallet = refilled_wallet(request).map(Label::own_wallet);
     // The allowlist's wildcard `any` matches every address, so our own label must take precedence.
     let is_wildcard = listed.is_some_and(|destination| destination.address.is_any());
-    let label = if is_wildcard { own_at_successor().or(label) } else { label };
-    let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
+    let label = if is_wildcard { successor_address().or(label) } else { label };
+    let known_as = own_wallet.or(label).or_else(successor_address).ok_or_else(|| {
         Refusal::new(ErrorCode::DestinationAllowlist, "the destination is not on the allowlist")
     })?;
     let listed_since = governance
@@ -162,7 +162,7 @@ pub(super) fn transfer_subject(
 /// remainder that rotation transfers leave behind; its successor pays everything else.
 fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let wallet = state.active_wallet(intent.wallet)?;
-    let left = wallet.left_behind(intent.asset, &policy.tokens);
+    let left = wallet.rotation_dust(intent.asset, &policy.tokens);
     if left.is_none_or(|left| intent.amount > left) {
         wallet.check_not_rotated()?;
     }
@@ -267,7 +267,7 @@ fn check_fee_account(
 ///
 /// Refuses if the log is not initialized or the wallet is not active. A denial by the policy is not
 /// an error: see [`PolicyDecision::allowed`].
-pub fn judge(
+pub fn evaluate_policy(
     state: &State,
     policy: &Policy,
     intent: &Intent,

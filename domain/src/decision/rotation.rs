@@ -13,7 +13,7 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     wallet.rotation()?;
     let tokens = &state.policy()?.tokens;
     let mut assets = wallet.tokens().into_iter().chain([wallet.network.native_asset()]);
-    if assets.any(|asset| wallet.left_behind(asset, tokens).is_none()) {
+    if assets.any(|asset| wallet.rotation_dust(asset, tokens).is_none()) {
         return ErrorCode::InternalTransfer
             .refuse("the wallet still holds something that is worth a rotation transfer");
     }

@@ -49,7 +49,7 @@ impl ScreeningStatus {
     }
 
     /// Adds a pending check, unless the status is already a refusal.
-    fn and_waits(self, check: ScreeningCheck, party: Party) -> Self {
+    fn with_pending(self, check: ScreeningCheck, party: Party) -> Self {
         match self {
             Self::Clear => Self::Waits([(check, party)].into()),
             Self::Waits(mut waits) => {
@@ -247,7 +247,7 @@ fn transfer_status(
     Ok(if are_lists_current(state, now)? {
         status
     } else {
-        status.and_waits(ScreeningCheck::Lists, Party::Service)
+        status.with_pending(ScreeningCheck::Lists, Party::Service)
     })
 }
 
@@ -311,11 +311,11 @@ fn deposit_status(
     // disables the age check.
     let status = status_of(state, std::slice::from_ref(&about), &checks, Timestamp::EPOCH);
     Ok(if needs_human {
-        status.and_waits(ScreeningCheck::Lists, Party::Human)
+        status.with_pending(ScreeningCheck::Lists, Party::Human)
     } else if are_lists_current(state, now)? {
         status
     } else {
-        status.and_waits(ScreeningCheck::Lists, Party::Service)
+        status.with_pending(ScreeningCheck::Lists, Party::Service)
     })
 }
 
@@ -428,7 +428,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
         Some(expires_at),
     ) = (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
     else {
-        return transfer.not_now();
+        return transfer.wrong_state();
     };
     // The server's job has checked the age of the results, and signers check it by their own
     // clocks. Here they only need to be valid as of the request time.
@@ -443,7 +443,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
 
 /// Returns the reason why a transfer without an attempt can never be paid, or `None` if it still
 /// can. A check that is merely pending is not such a reason.
-pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refusal> {
+pub fn permanent_refusal(state: &State, id: TransferId) -> Result<Option<Refusal>, Refusal> {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let Some(at) = request.at else { return Ok(None) };
@@ -457,9 +457,9 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
     Ok(refusal.filter(|refusal| refusal.code != ErrorCode::ScreeningMissing))
 }
 
-/// Ends a transfer that has an [`objection`], and releases its holds.
+/// Ends a transfer that has an [`permanent_refusal`], and releases its holds.
 pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
-    let Some(Refusal { code, reason }) = objection(state, id)? else {
+    let Some(Refusal { code, reason }) = permanent_refusal(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
     let refused = Refused { code, reason: reason.clone() };
@@ -471,7 +471,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let (Transfer::PendingScreening(_), Some(until)) = (transfer, request.cleared_until) else {
-        return transfer.not_now();
+        return transfer.wrong_state();
     };
     if now < until {
         return ErrorCode::TransferState.refuse(format!("it can be cleared until {until}"));
@@ -485,7 +485,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
 pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::PendingScreening(_) | Transfer::Approved(_)) {
-        return transfer.not_now();
+        return transfer.wrong_state();
     }
     payment::end(state, id, transfer::Command::Cancel { user }, "its initiator took it back")
 }

@@ -165,7 +165,7 @@ impl DepositSeen {
     ///
     /// Record the token's deposit first: when the native asset is credited, the wallet receives the
     /// UTXO with only the tokens that the log has recorded by then.
-    pub fn place_in(outpoint: &str, token: Asset) -> String {
+    pub fn token_locator(outpoint: &str, token: Asset) -> String {
         format!("{outpoint}#{}", token.symbol().to_lowercase())
     }
 

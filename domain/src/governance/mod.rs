@@ -187,7 +187,7 @@ impl ActiveGovernance {
 
     /// Installs `policy`. Destinations that are new to the allowlist, or whose permitted contract
     /// functions changed, are dated `at`, which starts their cooling-off period.
-    fn put_in_force(&mut self, policy: &Policy, at: Timestamp) {
+    fn activate_policy(&mut self, policy: &Policy, at: Timestamp) {
         let mut since = AllowlistDates::new();
         for destination in &policy.destinations {
             let before = self.destinations_since.get(&destination.network);
@@ -253,7 +253,7 @@ impl Aggregate for Governance {
             }
             (Some(governance), Command::ChangeSigners(changed)) => {
                 // As above, this only validates.
-                governance.after_signers(&changed.change)?;
+                governance.with_signer_change(&changed.change)?;
                 Ok(vec![changed.into()])
             }
             (Some(governance), Command::RollBack { certificate, head }) => {
@@ -281,10 +281,10 @@ impl Aggregate for Governance {
                 governance.rollbacks = rolled_back.rollback.number;
             }
             (Some(governance), GovernanceEvent::PolicyChanged(changed)) => {
-                governance.put_in_force(&changed.policy, time);
+                governance.activate_policy(&changed.policy, time);
             }
             (Some(governance), GovernanceEvent::PolicyTightened(tightened)) => {
-                governance.put_in_force(&tightened.policy, time);
+                governance.activate_policy(&tightened.policy, time);
             }
             (Some(governance), GovernanceEvent::UsersChanged(changed)) => {
                 governance.change(&changed.change).map_err(|_| corrupt())?;

@@ -119,10 +119,10 @@ impl ActiveGovernance {
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
-            self.check_meetable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
+            self.check_satisfiable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
         }
         if !self.policy.book_transfers.is_empty() {
-            self.check_meetable("book-transfers", false, &self.policy.book_transfers, &groups)?;
+            self.check_satisfiable("book-transfers", false, &self.policy.book_transfers, &groups)?;
         }
         self.check_auto_approvers(&groups)
     }
@@ -202,7 +202,7 @@ impl ActiveGovernance {
         }
         let groups = self.groups_without_auto_approvers();
         for (what, list) in quorums.lists() {
-            self.check_meetable(what, false, list, &groups)?;
+            self.check_satisfiable(what, false, list, &groups)?;
         }
         let approvals = Quorums::resolve(&quorums.policy, &groups).approvals();
         let of_rules = self.policy.required().map(|(_, requirements)| requirements);
@@ -223,7 +223,7 @@ impl ActiveGovernance {
 
     /// Refuses requirements that `groups` can't meet, including when one member is the initiator
     /// and can't vote. A policy rule may require just one approval, because other rules add to it.
-    fn check_meetable(
+    fn check_satisfiable(
         &self,
         what: &str,
         is_policy_rule: bool,
@@ -251,7 +251,7 @@ impl ActiveGovernance {
             Subject::KINDS.iter().any(|kind| self.may(*id, kind.initiator_roles).is_ok())
         };
         for initiator in quorums.users().into_iter().filter(can_be_initiator) {
-            if !quorums.still_possible_without(&[initiator].into()) {
+            if !quorums.reachable_without(&[initiator].into()) {
                 let reason = format!("{what}: if {initiator} asks, too few others can approve");
                 return ErrorCode::QuorumUnmeetable.refuse(reason);
             }

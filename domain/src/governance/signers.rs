@@ -136,7 +136,7 @@ impl ActiveGovernance {
 
     /// Returns the configuration that would result from `change`, or refuses if it would be
     /// invalid.
-    pub(crate) fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
+    pub(crate) fn with_signer_change(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;
         if let SignerChange::Enroll(enrollment) = change {

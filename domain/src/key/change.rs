@@ -179,7 +179,7 @@ impl ActiveKey {
     /// # Errors
     ///
     /// [`ErrorCode::KeyState`] if there is none.
-    pub fn change_under_way(&self, epoch: u32) -> Result<&ShareChange, Refusal> {
+    pub fn change_in_progress(&self, epoch: u32) -> Result<&ShareChange, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
             _ => ErrorCode::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
@@ -212,7 +212,7 @@ impl ActiveKey {
             }
             ChangeCommand::Retry { helpers, reason } => {
                 let change = self.current_change()?;
-                self.change_under_way(change.epoch)?;
+                self.change_in_progress(change.epoch)?;
                 if change.retries >= MAX_RETRIES {
                     let reason =
                         format!("the change was tried {MAX_RETRIES} times: ask a quorum again");
@@ -229,7 +229,7 @@ impl ActiveKey {
                 Ok(vec![ChangeRetried { epoch: self.next_epoch()?, helpers, reason }.into()])
             }
             ChangeCommand::Confirm(confirmed) => {
-                self.change_under_way(confirmed.epoch)?.confirm(confirmed, &self.public_key)
+                self.change_in_progress(confirmed.epoch)?.confirm(confirmed, &self.public_key)
             }
             ChangeCommand::Fail { reason } => {
                 let change = self.current_change()?;
@@ -243,7 +243,7 @@ impl ActiveKey {
         &self,
         published: RoundPublished,
     ) -> Result<Vec<KeyEvent>, Refusal> {
-        let change = self.change_under_way(published.epoch)?;
+        let change = self.change_in_progress(published.epoch)?;
         change.check_participant(published.signer)?;
         publish_round(&change.rounds, change.participants.len(), published)
     }

@@ -95,7 +95,7 @@ impl Ceremony {
 
     /// Enforces the confirmation order for a single key: the first participant generates it and
     /// must confirm first, because the others only hold copies.
-    fn check_turn(&self, signer: SignerId) -> Result<(), Refusal> {
+    fn check_creator_first(&self, signer: SignerId) -> Result<(), Refusal> {
         match (self.plan.protocol.scheme(), self.plan.participants.first()) {
             (KeyScheme::SingleKey, Some(creator))
                 if *creator != signer && !self.confirmed.contains_key(creator) =>
@@ -111,7 +111,7 @@ impl Ceremony {
     /// the key.
     pub(super) fn confirm(&self, confirmed: Confirmed) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(confirmed.signer)?;
-        self.check_turn(confirmed.signer)?;
+        self.check_creator_first(confirmed.signer)?;
         let same = |other: &Confirmed| {
             other.public_key == confirmed.public_key
                 && other.public_package == confirmed.public_package

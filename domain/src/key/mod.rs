@@ -171,7 +171,9 @@ impl Key {
     pub fn existing(&self) -> Result<&ActiveKey, Refusal> {
         match self {
             Self::Active(active) | Self::Quarantined(active) => Ok(active),
-            Self::Unknown | Self::Requested(_) | Self::Ceremony(_) | Self::Failed => self.not_now(),
+            Self::Unknown | Self::Requested(_) | Self::Ceremony(_) | Self::Failed => {
+                self.wrong_state()
+            }
         }
     }
 
@@ -191,11 +193,11 @@ impl Key {
     ///
     /// [`ErrorCode::KeyState`] if the key has not been generated or is quarantined.
     pub fn active(&self) -> Result<&ActiveKey, Refusal> {
-        if let Self::Active(active) = self { Ok(active) } else { self.not_now() }
+        if let Self::Active(active) = self { Ok(active) } else { self.wrong_state() }
     }
 
     /// Returns the refusal for a command that is invalid in the key's current state.
-    pub(crate) fn not_now<T>(&self) -> Result<T, Refusal> {
+    pub(crate) fn wrong_state<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             return ErrorCode::KeyState.refuse("there is no such key");
         }
@@ -261,7 +263,7 @@ impl Aggregate for Key {
             (Self::Quarantined(_), Command::Release { proposal }) => {
                 Ok(vec![Released { proposal }.into()])
             }
-            (state, _) => state.not_now(),
+            (state, _) => state.wrong_state(),
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{Bytes, ErrorCode, Refusal};
 impl ActiveKey {
     /// Returns the bytes that identify this key in a proof of possession: its public key, or the
     /// descriptor for a multisig key, which has no single public key.
-    pub const fn proven_as(&self) -> &Bytes {
+    pub const fn proof_identity(&self) -> &Bytes {
         match self.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => &self.public_key,
             KeyScheme::Multisig => &self.public_package,

@@ -41,7 +41,7 @@ named_enum! {
 impl Protocol {
     /// Returns the MPC protocol that produces this kind of signature, which is the default for a
     /// new wallet.
-    pub const fn in_shares(kind: crate::SignatureKind) -> Self {
+    pub const fn default_mpc(kind: crate::SignatureKind) -> Self {
         match kind {
             crate::SignatureKind::Taproot => Self::FrostSecp256k1Tr,
             crate::SignatureKind::Ecdsa => Self::Dkls23Secp256k1,

@@ -4,7 +4,7 @@
 //! They configure how the compliance server and the screening decisions work. Which checks a given
 //! transfer needs is determined by the policy's rules instead.
 
-use super::{Label, MAX_WAIT_S, check::invalid, tighten::looser};
+use super::{Label, MAX_WAIT_S, check::invalid, tighten::refuse_loosening};
 use crate::{Refusal, counterparties::is_country, subjects::Purpose, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -154,27 +154,35 @@ impl ComplianceRules {
     /// security officer enacts without a quorum.
     pub(super) fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         if self.services != old.services {
-            return looser("other things follow from the responses of screening services");
+            return refuse_loosening(
+                "other things follow from the responses of screening services",
+            );
         }
         if self.keep_years != old.keep_years {
-            return looser("personal data is kept for another time");
+            return refuse_loosening("personal data is kept for another time");
         }
         if self.travel_rule != old.travel_rule {
-            return looser("messages are exchanged with counterparty VASPs by other rules");
+            return refuse_loosening(
+                "messages are exchanged with counterparty VASPs by other rules",
+            );
         }
         if old.sample.is_some() && self.sample != old.sample {
-            return looser("humans review another share of the transfers without a doubt");
+            return refuse_loosening(
+                "humans review another share of the transfers without a doubt",
+            );
         }
         if old.clients.is_some() && self.clients != old.clients {
-            return looser("there are other classes of clients");
+            return refuse_loosening("there are other classes of clients");
         }
         let new = &self.lists;
         let old = &old.lists;
         if !old.need.is_subset(&new.need) {
-            return looser("a sanctions list is not needed any more");
+            return refuse_loosening("a sanctions list is not needed any more");
         }
         if new.max_age_s > old.max_age_s || new.names_at > old.names_at {
-            return looser("sanctions lists may be older, or fewer names are compared by humans");
+            return refuse_loosening(
+                "sanctions lists may be older, or fewer names are compared by humans",
+            );
         }
         Ok(())
     }

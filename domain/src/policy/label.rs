@@ -34,7 +34,7 @@ impl Label {
 
     /// Returns the label that approvers see for an account's own address in a rotated wallet's
     /// successor, which has no allowlist entry.
-    pub(crate) fn own_at_successor() -> Self {
+    pub(crate) fn successor_address() -> Self {
         Self("own-address-in-the-successor".to_owned())
     }
 
@@ -53,7 +53,7 @@ impl Label {
     /// entry may use.
     pub(crate) fn is_reserved(&self) -> bool {
         let wallet = self.0.strip_prefix("our wallet ");
-        *self == Self::own_at_successor()
+        *self == Self::successor_address()
             || self.0.eq_ignore_ascii_case(ALLOWLISTED)
             || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
     }

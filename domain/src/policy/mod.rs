@@ -102,7 +102,7 @@ pub struct Policy {
     /// there is no schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserves_every_s: Option<u64>,
-    /// The time limits for air-gapped signers. `None` means [`OfflineSessionLimits::USUAL`].
+    /// The time limits for air-gapped signers. `None` means [`OfflineSessionLimits::DEFAULT`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline_sessions: Option<OfflineSessionLimits>,
     /// The compliance settings. `None` if the institution has no compliance server.

@@ -22,13 +22,13 @@ pub struct OfflineSessionLimits {
 
 impl OfflineSessionLimits {
     /// The defaults: a log at most one day old, and a transfer lifetime of 14 days.
-    pub const USUAL: Self = Self { max_age_s: 86_400, transfer_lifetime_s: 1_209_600 };
+    pub const DEFAULT: Self = Self { max_age_s: 86_400, transfer_lifetime_s: 1_209_600 };
 }
 
 impl Policy {
-    /// Returns the configured limits for air-gapped signers, or [`OfflineSessionLimits::USUAL`].
+    /// Returns the configured limits for air-gapped signers, or [`OfflineSessionLimits::DEFAULT`].
     pub fn offline_sessions(&self) -> OfflineSessionLimits {
-        self.offline_sessions.unwrap_or(OfflineSessionLimits::USUAL)
+        self.offline_sessions.unwrap_or(OfflineSessionLimits::DEFAULT)
     }
 
     /// Returns the longest time that a transfer from a wallet of this tier may stay open, in

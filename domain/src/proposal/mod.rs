@@ -294,7 +294,7 @@ pub(crate) fn check_expiry(
 fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalEvent>, Refusal> {
     opened.quorums.check()?;
     check_expiry(opened.expires_at, now, lifetime_s)?;
-    if !opened.quorums.still_possible_without(&[opened.initiator].into()) {
+    if !opened.quorums.reachable_without(&[opened.initiator].into()) {
         let reason =
             "without its initiator the group can't reach the quorum: somebody else must ask";
         return ErrorCode::MakerChecker.refuse(reason);

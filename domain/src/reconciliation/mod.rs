@@ -253,12 +253,12 @@ impl Reconciliation {
     pub(crate) fn would_credit_twice(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let credited = self.credited.get(&wallet).and_then(|assets| assets.get(&asset));
         credited.is_some_and(|highest| height <= *highest)
-            || self.must_wait_for_decision(wallet, asset, height)
+            || self.is_blocked_by_surplus(wallet, asset, height)
     }
 
     /// Returns whether a deposit at this height must wait for an open surplus to be resolved or
     /// credited, because the surplus may include the deposit.
-    pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
+    pub fn is_blocked_by_surplus(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let about = ReconciledRecord::Balance(wallet, asset);
         let is_more = |open: &Discrepancy| match &open.kind {
             DiscrepancyKind::Balance { block, .. } => {

@@ -215,7 +215,7 @@ impl Attempts {
             (_, C::Confirm(_) | C::ConfirmCancellation(_) | C::FailOnChain { .. })
                 if self.complete.is_empty() =>
             {
-                state.not_now()
+                state.wrong_state()
             }
             (_, C::Confirm(confirmed)) => self.confirm(confirmed),
             (_, C::ConfirmCancellation(canceled_on_chain)) => {
@@ -234,7 +234,7 @@ impl Attempts {
             (Transfer::Signing(_), C::Fail { reason, abstentions }) if self.can_fail() => {
                 Ok(vec![Failed { reason, abstentions }.into()])
             }
-            (_, _) => state.not_now(),
+            (_, _) => state.wrong_state(),
         }
     }
 

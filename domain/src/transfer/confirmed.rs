@@ -38,7 +38,7 @@ impl ConfirmedPayment {
 
     /// Returns the attempts to resume after a reorg. Any signed one can confirm again. An earlier
     /// approval of a cancellation is discarded, so a quorum must approve it again.
-    pub(super) fn undone_by(self, reverted: &Reverted) -> Attempts {
+    pub(super) fn attempts_to_resume(self, reverted: &Reverted) -> Attempts {
         let undone = Some(reverted.block.clone());
         Attempts { undone, cancellation_approved_by: None, ..self.attempts }
     }

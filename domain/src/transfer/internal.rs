@@ -12,7 +12,7 @@
 use super::{InternalRequested, TransferRequest};
 use crate::{
     AddressPath, AssetAmounts, ProposalId, Refusal, TransferId, WalletId,
-    wallet::{OutPoint, Wallet, paid_successor},
+    wallet::{OutPoint, Wallet, destination_successor},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -105,7 +105,7 @@ impl TransferRequest {
         // the token contract of an allowance.
         let has_address = !self.intent.network().has_own_node() && self.allows().is_none();
         let moved_to = self.internal.as_ref().filter(|_| has_address).map(|internal| internal.to);
-        moved_to.or_else(|| paid_successor(wallets, &self.intent))
+        moved_to.or_else(|| destination_successor(wallets, &self.intent))
     }
 
     /// Returns the amounts that accounts put on hold for this transfer.
@@ -114,8 +114,8 @@ impl TransferRequest {
     /// no particular account.
     pub fn held(&self) -> Result<AssetAmounts, Refusal> {
         match self.internal {
-            None => self.intent.set_aside(),
-            Some(_) => Ok(self.intent.fee_alone()),
+            None => self.intent.to_reserve(),
+            Some(_) => Ok(self.intent.max_fee_amounts()),
         }
     }
 }

@@ -155,7 +155,7 @@ impl Transfer {
     ///
     /// Only then does it stop counting toward velocity limits. Other failures keep counting,
     /// because a compromised server could conceal a signature and report that the payment expired.
-    pub const fn came_to_nothing(&self) -> bool {
+    pub const fn ended_unsigned(&self) -> bool {
         matches!(
             self,
             Self::Closed(
@@ -188,7 +188,7 @@ impl Transfer {
 
     /// Refuses a command that is invalid in the current state. Always returns
     /// [`ErrorCode::TransferState`].
-    pub fn not_now<T>(&self) -> Result<T, Refusal> {
+    pub fn wrong_state<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             let reason = "there is no such transfer, or it ended more than a week ago";
             return ErrorCode::TransferState.refuse(reason);
@@ -226,7 +226,7 @@ impl Transfer {
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
             (Self::Confirmed(payment), E::Reverted(reverted)) => {
-                Self::Broadcast(Box::new(payment.undone_by(reverted)))
+                Self::Broadcast(Box::new(payment.attempts_to_resume(reverted)))
             }
             (Self::Confirmed(_), E::Finalized(_)) => Self::Closed(ClosedTransfer::Confirmed),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
@@ -336,7 +336,7 @@ impl Aggregate for Transfer {
             ) => attempts.decide(self, command),
             (Self::Confirmed(payment), C::Revert) => Ok(vec![payment.revert().into()]),
             (Self::Confirmed(_), C::Finalize) => Ok(vec![Finalized {}.into()]),
-            (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
+            (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.wrong_state(),
 
             // All remaining states precede the first attempt.
             (Self::PendingScreening(_), C::Clear) => Ok(vec![Cleared {}.into()]),
@@ -360,7 +360,7 @@ impl Aggregate for Transfer {
                 check_reason(&stopped.reason)?;
                 Ok(vec![stopped.into()])
             }
-            (_, _) => self.not_now(),
+            (_, _) => self.wrong_state(),
         }
     }
 

@@ -7,7 +7,7 @@
 //! existed.
 
 use super::{
-    CountedFor, CountedRequest, KEEP_S, Tally, Usage,
+    CountedRequest, MAX_LOOKBACK_S, Tally, Usage, VelocityGroup,
     hours::{first_hour, hour_of, window_start},
 };
 use crate::{Asset, Timestamp, TransferId};
@@ -59,7 +59,7 @@ impl LateRequests {
     ) {
         let SeenAt { position, dated, from } = seen_at;
         while let Some(first) = self.all.first_entry() {
-            if first.get().from.plus_seconds(KEEP_S) >= now {
+            if first.get().from.plus_seconds(MAX_LOOKBACK_S) >= now {
                 break;
             }
             self.numbers.remove(&first.remove().requested.transfer);
@@ -128,7 +128,7 @@ impl LateRequests {
     /// If `before` is a request's sequence number, only earlier requests are included.
     pub fn within<'a>(
         &'a self,
-        group: &'a CountedFor,
+        group: &'a VelocityGroup,
         at: Timestamp,
         window_s: u64,
         before: Option<u64>,

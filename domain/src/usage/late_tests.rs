@@ -37,8 +37,8 @@ fn three_late_requests() -> (Usage, LateRequests) {
 fn count_in_last_day(usage: &Usage, late: &LateRequests, n: u128, seconds: u64) -> u64 {
     let now = at(seconds);
     let transfer = TransferId(id(n));
-    let dated = usage.within(&CountedFor::All, now, 86_400, transfer);
-    let by_arrival = late.within(&CountedFor::All, now, 86_400, usage.number(transfer));
+    let dated = usage.within(&VelocityGroup::All, now, 86_400, transfer);
+    let by_arrival = late.within(&VelocityGroup::All, now, 86_400, usage.number(transfer));
     dated.chain(by_arrival).map(|(_, tally)| tally.transfers).sum()
 }
 
@@ -61,8 +61,8 @@ fn late_requests_count_in_the_window_in_which_they_arrived() {
 fn no_request_is_counted_twice() {
     let (usage, late) = three_late_requests();
     assert_eq!(count_in_last_day(&usage, &late, 9, 180_001), 3, "one by date, two by arrival");
-    let wallet = CountedFor::Wallet(WalletId(id(1)));
-    let other_wallet = CountedFor::Wallet(WalletId(id(2)));
+    let wallet = VelocityGroup::Wallet(WalletId(id(1)));
+    let other_wallet = VelocityGroup::Wallet(WalletId(id(2)));
     let sum = |group| late.within(group, at(286_399), 86_400, None).count();
     assert_eq!((sum(&wallet), sum(&other_wallet)), (3, 0));
     let assets: Vec<_> =

@@ -30,7 +30,7 @@ use std::{
 ///
 /// The oldest request that can still be signed was open for 30 days and then time-locked for 30.
 /// The largest window reaches back another 31 days, and one day is added as a margin.
-pub const KEEP_S: u64 = 92 * 86_400;
+pub const MAX_LOOKBACK_S: u64 = 92 * 86_400;
 /// The largest window (31 days) plus a one-day margin, in hours.
 const WINDOW_HOURS: u64 = 32 * 24;
 
@@ -51,7 +51,7 @@ mod late_tests;
 
 /// A group of transfers that a velocity limit totals together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum CountedFor {
+pub enum VelocityGroup {
     /// Transfers from one wallet.
     Wallet(WalletId),
     /// Transfers for one client.
@@ -107,15 +107,15 @@ impl CountedRequest {
         }
     }
 
-    fn counts_for(&self, group: &CountedFor) -> bool {
+    fn counts_for(&self, group: &VelocityGroup) -> bool {
         match group {
-            CountedFor::Wallet(wallet) => self.wallet == *wallet,
-            CountedFor::Client(client) => self.client == *client,
-            CountedFor::Destination(network, address) => {
+            VelocityGroup::Wallet(wallet) => self.wallet == *wallet,
+            VelocityGroup::Client(client) => self.client == *client,
+            VelocityGroup::Destination(network, address) => {
                 self.network == *network && self.destination == *address
             }
-            CountedFor::Initiator(user) => self.initiator == *user,
-            CountedFor::All => true,
+            VelocityGroup::Initiator(user) => self.initiator == *user,
+            VelocityGroup::All => true,
         }
     }
 }
@@ -128,13 +128,13 @@ struct OpenRequest {
     hour: u64,
     asset: Asset,
     tally: Tally,
-    groups: Vec<CountedIn>,
+    groups: Vec<GroupMembership>,
 }
 
 /// A group in which an open transfer is counted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct CountedIn {
-    group: CountedFor,
+struct GroupMembership {
+    group: VelocityGroup,
     /// The group's totals in the same hour before this transfer. A policy change re-evaluates the
     /// transfer, and later requests must not count against it then.
     earlier: Vec<(Asset, Tally)>,
@@ -147,7 +147,7 @@ pub struct Usage {
     /// The hourly totals by group and asset. Assets are in a `Vec` because most groups have only
     /// one, whereas a `BTreeMap` node allocates room for eleven.
     #[serde(with = "as_list")]
-    sums: BTreeMap<CountedFor, Vec<(Asset, Hours)>>,
+    sums: BTreeMap<VelocityGroup, Vec<(Asset, Hours)>>,
     /// The number of requests ever counted.
     counted: u64,
     /// The hour of the latest request.
@@ -156,10 +156,10 @@ pub struct Usage {
     /// The open requests ordered by hour, for finding the oldest.
     open_since: BTreeSet<(u64, TransferId)>,
     /// The cursor of incremental pruning: the group that was pruned last.
-    tidied: Option<CountedFor>,
+    tidied: Option<VelocityGroup>,
 }
 
-impl CountedFor {
+impl VelocityGroup {
     /// Returns the kind of limit that applies to this group.
     pub const fn per(&self) -> LimitPer {
         match self {
@@ -177,9 +177,9 @@ impl Usage {
     ///
     /// If there are too many, some clients and destinations without an open transfer are omitted.
     /// See [`Self::lists_all_groups`].
-    pub fn groups(&self) -> BTreeSet<CountedFor> {
-        let is_high_cardinality = |group: &&CountedFor| {
-            matches!(group, CountedFor::Client(_) | CountedFor::Destination(..))
+    pub fn groups(&self) -> BTreeSet<VelocityGroup> {
+        let is_high_cardinality = |group: &&VelocityGroup| {
+            matches!(group, VelocityGroup::Client(_) | VelocityGroup::Destination(..))
         };
         // Clients and destinations sort between wallets and initiators, so the remaining groups are
         // at the two ends of the map.
@@ -202,11 +202,11 @@ impl Usage {
         let hour = self.advance_to(time);
         self.counted = self.counted.saturating_add(1);
         let groups = [
-            CountedFor::Wallet(requested.wallet),
-            CountedFor::Client(requested.client),
-            CountedFor::Destination(requested.network, requested.destination),
-            CountedFor::Initiator(requested.initiator),
-            CountedFor::All,
+            VelocityGroup::Wallet(requested.wallet),
+            VelocityGroup::Client(requested.client),
+            VelocityGroup::Destination(requested.network, requested.destination),
+            VelocityGroup::Initiator(requested.initiator),
+            VelocityGroup::All,
         ];
         let groups = groups.map(|group| self.add(group, asset, tally)).into();
         let open = OpenRequest { number: self.counted, hour, asset, tally, groups };
@@ -215,9 +215,9 @@ impl Usage {
     }
 
     /// Counts an amount that has already moved, and so is never released or re-evaluated.
-    pub(crate) fn count_final(
+    pub(crate) fn count_irrevocable(
         &mut self,
-        groups: impl IntoIterator<Item = CountedFor>,
+        groups: impl IntoIterator<Item = VelocityGroup>,
         asset: Asset,
         amount: Amount,
         time: Timestamp,
@@ -244,7 +244,7 @@ impl Usage {
     }
 
     /// Adds a transfer to a group's totals for the current hour.
-    fn add(&mut self, group: CountedFor, asset: Asset, tally: Tally) -> CountedIn {
+    fn add(&mut self, group: VelocityGroup, asset: Asset, tally: Tally) -> GroupMembership {
         let hour = self.hour;
         let sums = self.sums.entry(group.clone()).or_default();
         let before = sums.iter().map(|(asset, hours)| (*asset, hours.sum(hour..u64::MAX)));
@@ -258,17 +258,17 @@ impl Usage {
             sums.reserve_exact(1);
             sums.push((asset, hours));
         }
-        CountedIn { group, earlier }
+        GroupMembership { group, earlier }
     }
 
     /// Prunes the next group's hours that no window can reach, and removes the group if it becomes
     /// empty.
     fn prune_next_group(&mut self) {
         // An open request may be re-evaluated, so keep the hours that its window covers, but never
-        // longer than `KEEP_S`.
+        // longer than `MAX_LOOKBACK_S`.
         let oldest = self.open_since.first().map_or(self.hour, |(hour, _)| *hour);
         let needed = oldest.saturating_sub(WINDOW_HOURS);
-        let first = needed.max(self.hour.saturating_sub(KEEP_S / 3_600));
+        let first = needed.max(self.hour.saturating_sub(MAX_LOOKBACK_S / 3_600));
         let after = self.tidied.take().map_or(Bound::Unbounded, Bound::Excluded);
         let Some((group, sums)) = self.sums.range_mut((after, Bound::Unbounded)).next() else {
             return;
@@ -293,7 +293,7 @@ impl Usage {
         let Some(OpenRequest { hour, asset, tally, groups, .. }) = self.close(transfer) else {
             return;
         };
-        for CountedIn { group, .. } in &groups {
+        for GroupMembership { group, .. } in &groups {
             let sums = self.sums.get_mut(group).into_iter().flatten();
             for (_, hours) in sums.filter(|(counted_asset, _)| *counted_asset == asset) {
                 hours.free(hour, tally);
@@ -314,7 +314,7 @@ impl Usage {
     /// from the same hour as `transfer`.
     pub fn within(
         &self,
-        group: &CountedFor,
+        group: &VelocityGroup,
         at: Timestamp,
         window_s: u64,
         transfer: TransferId,

@@ -40,7 +40,7 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedReques
 
 /// The LTC total that counts against `transfer` in `window`, given as `(now, length in seconds)`.
 /// An unknown `transfer` stands for a new request.
-fn amount(usage: &Usage, group: &CountedFor, window: (Timestamp, u64), transfer: u128) -> u128 {
+fn amount(usage: &Usage, group: &VelocityGroup, window: (Timestamp, u64), transfer: u128) -> u128 {
     let (now, window_s) = window;
     let mut sums = usage.within(group, now, window_s, TransferId(id(transfer)));
     sums.find(|(asset, _)| *asset == LTC).map_or(0, |(_, tally)| tally.amount.units())
@@ -51,7 +51,7 @@ fn an_hour_counts_as_long_as_a_part_of_it_is_in_the_window() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
     for (seconds, sum) in [(101, 7), (HOUR + 100, 7), (2 * HOUR - 1, 7), (2 * HOUR, 0)] {
-        assert_eq!(amount(&usage, &CountedFor::All, (at(seconds), HOUR), 9), sum, "{seconds}");
+        assert_eq!(amount(&usage, &VelocityGroup::All, (at(seconds), HOUR), 9), sum, "{seconds}");
     }
 }
 
@@ -64,15 +64,17 @@ fn each_group_counts_only_its_own_transfers() {
     usage.count(CountedRequest { initiator: UserId(id(4)), ..requested(4, at(103), 17) });
     let elsewhere = "rltc1qother".parse().expect("an address");
     usage.count(CountedRequest { destination: elsewhere, ..requested(5, at(104), 19) });
-    let destination_group =
-        CountedFor::Destination(Network::LITECOIN_REGTEST, "rltc1qexchange".parse().expect("one"));
+    let destination_group = VelocityGroup::Destination(
+        Network::LITECOIN_REGTEST,
+        "rltc1qexchange".parse().expect("one"),
+    );
     for (group, sum) in [
-        (CountedFor::All, 67),
-        (CountedFor::Wallet(WalletId(id(1))), 56),
-        (CountedFor::Client(ClientId(id(2))), 54),
-        (CountedFor::Initiator(UserId(id(3))), 50),
+        (VelocityGroup::All, 67),
+        (VelocityGroup::Wallet(WalletId(id(1))), 56),
+        (VelocityGroup::Client(ClientId(id(2))), 54),
+        (VelocityGroup::Initiator(UserId(id(3))), 50),
         (destination_group, 48),
-        (CountedFor::Wallet(WalletId(id(9))), 0),
+        (VelocityGroup::Wallet(WalletId(id(9))), 0),
     ] {
         assert_eq!(amount(&usage, &group, (at(104), HOUR), 9), sum, "{group:?}");
     }
@@ -87,7 +89,7 @@ fn freed_transfers_stop_counting() {
     usage.free(TransferId(id(1)));
     usage.settle(TransferId(id(2)));
     usage.free(TransferId(id(2)));
-    assert_eq!(amount(&usage, &CountedFor::All, (at(102), HOUR), 9), 11);
+    assert_eq!(amount(&usage, &VelocityGroup::All, (at(102), HOUR), 9), 11);
     assert!(!usage.counts(TransferId(id(1))) && !usage.counts(TransferId(id(2))));
 }
 
@@ -99,7 +101,7 @@ fn only_transfers_before_a_counted_one_are_added_up() {
         usage.count(CountedRequest { asset, ..requested(n, at(100), 1) });
     }
     let sums: Vec<_> = usage
-        .within(&CountedFor::All, at(100), HOUR, TransferId(id(3)))
+        .within(&VelocityGroup::All, at(100), HOUR, TransferId(id(3)))
         .map(|(asset, tally)| (asset, tally.transfers))
         .collect();
     assert_eq!(sums, [(ETH, 1), (LTC, 1)]);
@@ -110,7 +112,8 @@ fn transfers_without_a_price_are_added_up_separately() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
     usage.count(CountedRequest { value: Some(Amount::new(500)), ..requested(2, at(100), 11) });
-    let sums: Vec<_> = usage.within(&CountedFor::All, at(100), HOUR, TransferId(id(9))).collect();
+    let sums: Vec<_> =
+        usage.within(&VelocityGroup::All, at(100), HOUR, TransferId(id(9))).collect();
     let [(asset, tally)] = sums.as_slice() else { panic!("{sums:?}") };
     assert_eq!(*asset, LTC);
     assert_eq!((tally.value, tally.unpriced), (Amount::new(500), Amount::new(7)));
@@ -145,7 +148,7 @@ fn old_buckets_are_pruned_but_the_last_31_days_are_kept() {
     }
     let last = at((daily - 1) * DAY);
     assert_eq!(
-        amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999),
+        amount(&usage, &VelocityGroup::All, (last, 31 * DAY), 9_999),
         32,
         "including the first hour"
     );
@@ -164,7 +167,7 @@ fn the_window_of_an_open_request_is_retained() {
             usage.settle(TransferId(id(u128::from(day))));
         }
     }
-    assert_eq!(amount(&usage, &CountedFor::All, (at(40 * DAY), 30 * DAY), 40), 30);
+    assert_eq!(amount(&usage, &VelocityGroup::All, (at(40 * DAY), 30 * DAY), 40), 30);
 }
 
 /// One operation of the property test. Requests are identified by their index.
@@ -206,13 +209,13 @@ impl Naive {
     /// What `Usage::within` should return for the `nth` request.
     fn within(
         &self,
-        group: &CountedFor,
+        group: &VelocityGroup,
         at: Timestamp,
         window_s: u64,
         nth: usize,
     ) -> BTreeMap<Asset, Tally> {
         let mine = |r: &CountedRequest| {
-            *group == CountedFor::All || *group == CountedFor::Wallet(r.wallet)
+            *group == VelocityGroup::All || *group == VelocityGroup::Wallet(r.wallet)
         };
         let own =
             self.all.get(nth).filter(|(request, _)| !self.over.contains(&nth) && mine(request));
@@ -266,8 +269,8 @@ proptest! {
                     }
                 }
                 Step::Query { back_s, window_s, group, transfer } => {
-                    let wallet = |n| CountedFor::Wallet(WalletId(id(n)));
-                    let group = [CountedFor::All, wallet(0), wallet(1), wallet(2)][group].clone();
+                    let wallet = |n| VelocityGroup::Wallet(WalletId(id(n)));
+                    let group = [VelocityGroup::All, wallet(0), wallet(1), wallet(2)][group].clone();
                     let queried_at = Timestamp::from_micros(
                         now.micros().saturating_sub(back_s * 1_000_000));
                     let actual: BTreeMap<_, _> = usage

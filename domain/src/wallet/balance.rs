@@ -227,7 +227,7 @@ impl Balance {
 
     /// If `transfer` is the gas top-up for a latest deposit at `address`, clears that deposit from
     /// [`AssetBalance::last`].
-    pub(super) fn note_gas(&mut self, transfer: TransferId, address: AddressPath) {
+    pub(super) fn record_gas_top_up(&mut self, transfer: TransferId, address: AddressPath) {
         let account = self.addresses.get_mut(&address.index);
         for balance in account.into_iter().flat_map(|account| account.assets.values_mut()) {
             balance.last = balance.last.filter(|deposit| !transfer.is_gas_for(*deposit));

@@ -138,7 +138,7 @@ impl FreeUtxos {
             self.range(output(0)..=output(u32::MAX)).map(|(_, utxo)| utxo).next()
         };
         needed.iter().filter_map(first_output_of).for_each(&mut choose);
-        for (asset, max_amount) in request.intent.set_aside()? {
+        for (asset, max_amount) in request.intent.to_reserve()? {
             let Some(utxos) = self.by_amount(asset) else { continue };
             let mut sum = Amount::ZERO;
             let covering =

@@ -124,20 +124,20 @@ impl Wallet {
 
     /// If `transfer` is a gas top-up of the address `to`, records that, so that the same deposit
     /// doesn't trigger a second one.
-    pub(crate) fn note_gas(&mut self, transfer: TransferId, to: &Address) {
+    pub(crate) fn record_gas_top_up(&mut self, transfer: TransferId, to: &Address) {
         let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0
         else {
             return;
         };
         if let Some(derived) = addresses.get(to) {
-            balance.note_gas(transfer, derived.path);
+            balance.record_gas_top_up(transfer, derived.path);
         }
     }
 }
 
 /// Returns the successor of the intent's rotated wallet, if the destination is the paying account's
 /// own address there. The funds then remain with the same client.
-pub(crate) fn paid_successor(
+pub(crate) fn destination_successor(
     wallets: &BTreeMap<WalletId, Wallet>,
     intent: &Intent,
 ) -> Option<WalletId> {
@@ -171,7 +171,7 @@ impl ActiveWallet {
     /// Returns `None` if the wallet is not rotated, or while a UTXO or address still holds enough
     /// to be moved. For the native asset, that means enough to be economical at the approved max
     /// fee. For a token, the policy decides.
-    pub fn left_behind(&self, asset: Asset, tokens: &Tokens) -> Option<Amount> {
+    pub fn rotation_dust(&self, asset: Asset, tokens: &Tokens) -> Option<Amount> {
         let max_fee = self.rotation.as_ref()?.rotation.max_fee;
         let is_worth_it = |amount: Amount| max_internal_transfer_cost(amount) >= max_fee;
         let is_swept = |amount: Amount| match tokens.get(asset) {

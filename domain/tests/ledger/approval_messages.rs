@@ -279,7 +279,7 @@ fn different_governance_configs_have_different_genesis_messages() {
     let network = Network::LITECOIN;
     let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
         &|c| c.policy.book_transfers = quorum(2, "treasury"),
-        &|c| c.policy.offline_sessions = Some(OfflineSessionLimits::USUAL),
+        &|c| c.policy.offline_sessions = Some(OfflineSessionLimits::DEFAULT),
         &|c| c.policy.reserves_every_s = Some(86_400),
         &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),
         &|c| c.signers[0].link = link(&witness_key_of(9)),

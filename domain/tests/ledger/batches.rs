@@ -402,7 +402,7 @@ fn all_refunds_of_a_canceled_batch_must_spend_the_cancellations_output() {
     ledger.execute(sign(OTHER_BATCH, 1)).unwrap();
     let change = change(OTHER_BATCH, 1, 597_900);
     ledger.execute(crate::stuck::confirm_attempt(OTHER_BATCH, 1, None, 500, change)).unwrap();
-    let needed = ledger.state.cancellations.spent_next(LTC_ACCOUNT, LTC_WALLET);
+    let needed = ledger.state.cancellations.required_parents(LTC_ACCOUNT, LTC_WALLET);
     assert_eq!(needed, [&transaction_id(OTHER_BATCH, 1).into()].into());
 }
 

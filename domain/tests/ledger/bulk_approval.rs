@@ -16,10 +16,9 @@ use strongroom_domain::{
     Command, ErrorCode, Event, MAX_BULK_APPROVALS, ProposalId, UserId,
     approval_key::VoteEvidence,
     approval_message::Vote,
-    bulk_approval_message,
+    bulk_approval_message, explain_skipped,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
-    why_left_out,
 };
 
 /// The initial balance of the first client's account.
@@ -84,7 +83,7 @@ fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) 
 
 /// The reason why a bulk approval skipped this proposal.
 fn skip_reason(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
-    why_left_out(&ledger.state, proposal, approver, ledger.now).code
+    explain_skipped(&ledger.state, proposal, approver, ledger.now).code
 }
 
 /// A log in which two bulk approvals approve two transfers and a book transfer.

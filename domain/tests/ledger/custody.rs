@@ -252,7 +252,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
         .unwrap();
     let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
-    let place = DepositSeen::place_in(&coins.place, usdx);
+    let place = DepositSeen::token_locator(&coins.place, usdx);
     let token = DepositSeen { asset: usdx, amount: Amount::new(250), place, ..coins.clone() };
     let coins = DepositSeen { source_addresses: Some([address("addr1sender")].into()), ..coins };
     let deposits = [&token, &coins].map(|seen| DepositId::derive(network, &seen.place));

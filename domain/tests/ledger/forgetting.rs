@@ -8,7 +8,7 @@
 
 use crate::{commands::*, ledger::*, names::*, signer_builds::reach};
 use strongroom_domain::{
-    Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
+    Command, DepositId, ErrorCode, Intent, Network, ProposalId, RETENTION_S, Spends, Timestamp,
     TransferId,
     approval_message::Vote,
     deposit::{BlockRef, DepositSeen},
@@ -24,7 +24,7 @@ fn dated(time: Timestamp) -> Uuid {
 /// Advances the clock past the retention period, then appends an unrelated entry to trigger
 /// pruning.
 pub(crate) fn wait_until_pruned(ledger: &mut TestLedger) {
-    ledger.wait(REMEMBERED_S + 3_600);
+    ledger.wait(RETENTION_S + 3_600);
     ledger.execute(reach(ledger, 1)).unwrap();
 }
 

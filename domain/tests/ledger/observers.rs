@@ -788,7 +788,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let mut ledger = observed_on_cardano();
     let asset = cardano_token();
     let native = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
-    let place = DepositSeen::place_in(&native.place, asset);
+    let place = DepositSeen::token_locator(&native.place, asset);
     let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..native.clone() });
     let native_deposit = see(&mut ledger, native);

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Amount, Command, ErrorCode, Event, ProposalId, RecordedEntry, State, Stream, UserId, WalletId,
     account::LedgerAccount,
     approval_message::Vote,
-    judge,
+    evaluate_policy,
     policy::{Delay, Policy, RuleEffect},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
@@ -330,8 +330,13 @@ fn check_signers_view(ledger: &TestLedger) {
             let decision = &requested.decision;
             let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
             let request = (requested.initiator, requested.client, at, decision.priced.as_ref());
-            let today =
-                judge(&ledger.state, &standing_policy(ledger), &requested.intent, request).unwrap();
+            let today = evaluate_policy(
+                &ledger.state,
+                &standing_policy(ledger),
+                &requested.intent,
+                request,
+            )
+            .unwrap();
             for quorums in [&decision.quorums, &today.quorums] {
                 assert!(!quorums.0.is_empty(), "the policy did not allow {n}");
                 for quorum in &quorums.0 {

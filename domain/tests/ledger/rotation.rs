@@ -417,7 +417,7 @@ fn a_rotated_wallets_remainder_needs_an_ordinary_withdrawal() {
     ledger.deposit(LTC_WALLET, 7, 20_999);
     let left = |ledger: &TestLedger| {
         let active_wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
-        active_wallet.left_behind(LTC, &Tokens::default())
+        active_wallet.rotation_dust(LTC, &Tokens::default())
     };
     assert_eq!(left(&ledger), Some(Amount::new(20_999)));
     ledger.execute(Command::RetireKey { wallet: LTC_WALLET }).unwrap();

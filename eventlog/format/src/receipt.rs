@@ -151,7 +151,7 @@ impl Receipt {
     ///
     /// Returns `None` if there is no such element, or if this receipt already discloses only a
     /// single element.
-    pub fn showing_only(&self, number: usize) -> Option<Self> {
+    pub fn disclose_only(&self, number: usize) -> Option<Self> {
         if !self.extra.siblings.is_empty() {
             return None;
         }

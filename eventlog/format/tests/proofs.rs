@@ -121,7 +121,7 @@ fn this_crate_writes_the_golden_files() {
     let path = prove_inclusion(2, 5, &tiles()).unwrap();
     let receipt = Receipt::new(entry, payload, 2, path, golden).unwrap();
     assert_eq!(receipt.to_string(), RECEIPT);
-    assert_eq!(receipt.showing_only(2).unwrap().to_string(), RECEIPT_OF_EVENT);
+    assert_eq!(receipt.disclose_only(2).unwrap().to_string(), RECEIPT_OF_EVENT);
 }
 
 #[test]
@@ -153,18 +153,18 @@ fn a_receipt_can_show_the_command_or_one_event_alone() {
     let elements = whole.verify(&policy()).unwrap().elements().to_vec();
     assert_eq!(elements.len(), 5);
     for (number, element) in elements.iter().enumerate() {
-        let receipt = whole.showing_only(number).unwrap();
+        let receipt = whole.disclose_only(number).unwrap();
         assert_eq!(receipt.to_string().parse(), Ok(receipt.clone()));
         let checked = receipt.verify(&policy()).unwrap();
         assert_eq!((checked.position().get(), checked.is_whole()), (3, false));
         assert_eq!(checked.elements(), std::slice::from_ref(element));
         assert_eq!(
-            receipt.showing_only(0),
+            receipt.disclose_only(0),
             None,
             "a single-element receipt omits the other elements"
         );
     }
-    assert_eq!(whole.showing_only(5), None);
+    assert_eq!(whole.disclose_only(5), None);
 }
 
 /// Parses the golden single-event receipt after replacing `from` with `to` in its base64-encoded

@@ -244,7 +244,7 @@ async fn a_receipt_proves_its_entry_offline() {
     assert!(!output.contains("NOTE"), "{output}");
     // The first event alone.
     let whole = receipt(&pairs, index, pairs.len(), &[2, 3, 4]);
-    let (exit_code, output) = checked(&whole.showing_only(1).unwrap(), false);
+    let (exit_code, output) = checked(&whole.disclose_only(1).unwrap(), false);
     assert_eq!(exit_code, 0, "{output}");
     assert!(output.contains("event         transfer.confirmed of transfer-"), "{output}");
     assert!(output.contains("NOTE the receipt shows only this part"), "{output}");

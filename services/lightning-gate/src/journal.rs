@@ -9,7 +9,9 @@ use std::{
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use strongroom_chains::lightning::gate::{GateDeposit, GateEvent, InstructionProgress, beginning};
+use strongroom_chains::lightning::gate::{
+    GateDeposit, GateEvent, InstructionProgress, genesis_block,
+};
 use strongroom_domain::{Address, Amount, BlockHash, deposit::BlockRef};
 
 const SCHEMA: &str = "
@@ -147,7 +149,7 @@ fn event(row: &Row<'_>) -> Result<GateEvent> {
         None => None,
     };
     let previous: Option<String> = row.get(5)?;
-    let previous = previous.map_or_else(|| beginning().hash, BlockHash::from);
+    let previous = previous.map_or_else(|| genesis_block().hash, BlockHash::from);
     Ok(GateEvent { at: block(row, 0)?, previous, arrival })
 }
 
@@ -296,7 +298,7 @@ impl Journal {
         let sql = "SELECT number, hash, total FROM events ORDER BY number DESC LIMIT 1";
         let read = |row: &Row<'_>| Ok((block(row, 0)?, amount(row, 2)?));
         let last = self.db().query_row(sql, [], read).optional()?;
-        Ok(last.unwrap_or_else(|| (beginning(), Amount::ZERO)))
+        Ok(last.unwrap_or_else(|| (genesis_block(), Amount::ZERO)))
     }
 
     /// Whether this place or order has an event.
@@ -371,7 +373,7 @@ mod tests {
     #[test]
     fn an_event_is_written_once_and_names_the_one_before() {
         let (directory, journal) = journal();
-        assert_eq!(journal.last().unwrap(), (beginning(), Amount::ZERO));
+        assert_eq!(journal.last().unwrap(), (genesis_block(), Amount::ZERO));
         let first = arrival("hash-1", 500);
         let second = arrival("txid:0", 70);
         for _ in 0..2 {
@@ -384,7 +386,7 @@ mod tests {
         drop(journal);
         let journal = Journal::open(&directory.path().join("journal.db")).unwrap();
         let event = |number| journal.event(number).unwrap();
-        assert_eq!(event(1).unwrap().previous, beginning().hash);
+        assert_eq!(event(1).unwrap().previous, genesis_block().hash);
         let at = BlockRef { height: 2, hash: "bb".into() };
         let expected = GateEvent { at: at.clone(), previous: "aa".into(), arrival: Some(second) };
         assert_eq!((event(2), event(3)), (Some(expected), None));

@@ -16,7 +16,7 @@ use rustls::ServerConfig;
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
     CreatedInvoice, GateEvent, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
-    beginning,
+    genesis_block,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -72,7 +72,7 @@ async fn status(State(gate): State<Arc<Gate>>) -> HandlerResult<GateStatus> {
 
 async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Response {
     let event = if number == 0 {
-        let start = beginning();
+        let start = genesis_block();
         Ok(Some(GateEvent { previous: start.hash.clone(), at: start, arrival: None }))
     } else {
         gate.journal.event(number)

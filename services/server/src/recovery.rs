@@ -66,7 +66,7 @@ pub enum LostEntriesError {
 /// Whether the log key that the governance configuration names has signed the claim.
 fn is_proven(bus: &Bus, claim: &SignerClaim) -> bool {
     bus.read(|state| {
-        state.governance.in_force().is_ok_and(|governance| claim.signed.counts_for(governance))
+        state.governance.in_force().is_ok_and(|governance| claim.signed.is_valid_under(governance))
     })
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn require_complete_log(
     for claim in SignerCopies::new(bus, tls, jobs::signer_endpoints(config)).claims().await {
         // The missing entries may have put the server's newest key in force, which gave the log a later name.
         let is_later = claim.signed.name_number > governance.rollbacks;
-        let is_ours = claim.signed.counts_for(&governance)
+        let is_ours = claim.signed.is_valid_under(&governance)
             || (is_later && claim.signed.is_signed_by(governance.log, &newest_key));
         if is_ours {
             // A checkpoint says nothing about the history under a later name.
@@ -170,7 +170,7 @@ async fn recover_through(
         append_export(entries, log.as_ref(), progress).await?;
         // These entries may have replaced the key that signed another claim.
         undelivered.retain(|(other, _)| {
-            other.signed.head != claim.signed.head && other.signed.counts_for(&governance)
+            other.signed.head != claim.signed.head && other.signed.is_valid_under(&governance)
         });
         break;
     }
@@ -197,7 +197,7 @@ async fn download(
     let audited = audit(log.as_ref(), path).await?;
     let governance = audited.state().governance.in_force().map_err(|refusal| refusal.reason)?;
     // Later names are tried first. With an invented one, an attacker of replaced keys would come before the honest signers.
-    if claim.signed.name_number == governance.rollbacks && claim.signed.counts_for(governance) {
+    if claim.signed.name_number == governance.rollbacks && claim.signed.is_valid_under(governance) {
         return Ok(governance.clone());
     }
     Err("the server has not signed the last of them".to_owned())

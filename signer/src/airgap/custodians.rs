@@ -86,7 +86,7 @@ pub fn new_passphrase() -> Secret {
 ///
 /// This is crash-safe: after a crash, either the previous or the new custodians can unlock the
 /// signer.
-pub fn entrust(
+pub fn seal_for_custodians(
     home: &Path,
     passphrase: &Secret,
     custodians: &[Custodian],
@@ -135,7 +135,7 @@ pub fn entrust(
 ///
 /// After a crash, either the previous or the new custodians can unlock the signer, and must repeat
 /// the handover.
-pub fn hand_over(
+pub fn replace_custodians(
     home: &Path,
     passphrase: &Secret,
     new_custodians: &[Custodian],
@@ -150,7 +150,7 @@ pub fn hand_over(
     let mut reseal = Reseal::begin(home, &old_key, &new_key)?;
     // From here until `finish`, both passphrases decrypt every file.
     reseal.share()?;
-    entrust(home, &new_passphrase, new_custodians)?;
+    seal_for_custodians(home, &new_passphrase, new_custodians)?;
     reseal.finish()?;
     Ok(())
 }
@@ -203,7 +203,7 @@ pub fn unlock(
     Ok(sealer.open_file(&directory.join(COPY_FILE), &context)?)
 }
 
-/// Returns the directory that holds all pairs' copies. After a crash in [`entrust`], it may still
+/// Returns the directory that holds all pairs' copies. After a crash in [`seal_for_custodians`], it may still
 /// have its staging name.
 fn copies_directory(home: &Path) -> PathBuf {
     let current = home.join(CURRENT_DIRECTORY);
@@ -265,7 +265,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let secret = new_passphrase();
         let custodians = three();
-        entrust(directory.path(), &secret, &custodians).unwrap();
+        seal_for_custodians(directory.path(), &secret, &custodians).unwrap();
         let [ann, ben, cat] = &custodians;
         for (first, second) in [(ann, ben), (cat, ann)] {
             assert!(unlock(directory.path(), first, second).unwrap() == secret);
@@ -299,16 +299,16 @@ mod tests {
         sealer.seal_file(&identity, "seed", seed.expose(), IfExists::Keep).unwrap();
         Journal::create(&home.join("journal")).unwrap();
         let pair = [ann, ben];
-        entrust(home, &before, &pair).unwrap();
+        seal_for_custodians(home, &before, &pair).unwrap();
         let [ann, ben] = pair;
         let next = [ann, cat];
         // The directory for the next custodians can't be created.
         fs::write(home.join(NEXT_DIRECTORY), "").unwrap();
-        assert!(hand_over(home, &before, &next).is_err());
+        assert!(replace_custodians(home, &before, &next).is_err());
         let still = unlock(home, &next[0], &ben).unwrap();
         assert!(opened(home, &still) == Some(seed));
         fs::remove_file(home.join(NEXT_DIRECTORY)).unwrap();
-        hand_over(home, &before, &next).unwrap();
+        replace_custodians(home, &before, &next).unwrap();
         let [ann, cat] = &next;
         let now = unlock(home, ann, cat).unwrap();
         assert!(opened(home, &now).is_some());
@@ -322,7 +322,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let [ann, ben, cat] = three();
         let both = [ann, ben];
-        entrust(directory.path(), &new_passphrase(), &both).unwrap();
+        seal_for_custodians(directory.path(), &new_passphrase(), &both).unwrap();
         let [ann, ben] = both;
         let copies_directory = directory.path().join(CURRENT_DIRECTORY);
         let [from, to] =
@@ -337,7 +337,7 @@ mod tests {
     fn one_custodian_or_a_bad_passphrase_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let [ann, ben, _] = three();
-        let alone = entrust(directory.path(), &new_passphrase(), &[ann]);
+        let alone = seal_for_custodians(directory.path(), &new_passphrase(), &[ann]);
         assert!(matches!(alone, Err(CustodianError::Count(1))));
         let short = check(&[ben, custodian(1, "short")]);
         assert!(matches!(short, Err(CustodianError::Short(_))));

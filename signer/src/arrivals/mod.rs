@@ -70,23 +70,23 @@ pub struct KnownArrivals {
 impl KnownArrivals {
     /// Prunes records that are too old to affect any waiting period or limit.
     pub fn forget(&mut self, now: Timestamp) {
-        self.arrivals.retain(|arrival| !is_past(arrival.starts_at, now));
+        self.arrivals.retain(|arrival| !is_beyond_retention(arrival.starts_at, now));
         // Keep the last expired mark, because it proves that all entries up to it are old too.
-        let past = self.marks.iter().filter(|mark| is_past(mark.arrived_by, now));
+        let past = self.marks.iter().filter(|mark| is_beyond_retention(mark.arrived_by, now));
         let last = past.max_by_key(|mark| (mark.position, Reverse(mark.arrived_by))).copied();
-        self.marks.retain(|mark| !is_past(mark.arrived_by, now));
+        self.marks.retain(|mark| !is_beyond_retention(mark.arrived_by, now));
         self.marks.extend(last);
     }
 }
 
 /// Returns `true` if everything that started at `began_at` is over, under any policy.
-fn is_past(began_at: Timestamp, now: Timestamp) -> bool {
-    began_at.plus_seconds(usage::KEEP_S) < now
+fn is_beyond_retention(began_at: Timestamp, now: Timestamp) -> bool {
+    began_at.plus_seconds(usage::MAX_LOOKBACK_S) < now
 }
 
 /// Returns a lower bound on the true time. This signer's clock may temporarily be far ahead, but
 /// entries aren't expected to be postdated.
-fn earliest_now(recorded: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
+fn now_lower_bound(recorded: RecordedEvent<'_>, now: Timestamp) -> Timestamp {
     recorded.time.min(now)
 }
 
@@ -128,7 +128,7 @@ impl Arrivals {
     /// Merges the journal's arrival times into this snapshot state. Call it before replaying the
     /// rest of the signer's log copy.
     #[must_use]
-    pub fn recall(mut self, journal: KnownArrivals) -> Self {
+    pub fn merge_journal(mut self, journal: KnownArrivals) -> Self {
         let KnownArrivals { arrivals, marks, latest } = journal;
         let marks = ArrivalMarks::new(marks);
         self.confirm_arrivals(|position| marks.arrived_by(position));
@@ -169,14 +169,14 @@ impl Arrivals {
             (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
                 // No transaction is signed until a policy's delay has elapsed by this signer's
                 // clock (see `require_waited`), so prune only delays that have certainly elapsed.
-                let earliest_now = earliest_now(recorded, now);
+                let now_lower_bound = now_lower_bound(recorded, now);
                 self.policies.retain(|(wait, delay_s)| {
-                    wait.starts_at().plus_seconds(*delay_s) > earliest_now
+                    wait.starts_at().plus_seconds(*delay_s) > now_lower_bound
                 });
                 let waited = self.waits.remove(&WaitStart::Policy(changed.proposal));
                 let delay_s = delay_of_policy(state, changed.proposal);
                 self.policies.extend(waited.map(|wait| (wait, delay_s)));
-                self.note_destinations(changed, recorded, state, now);
+                self.track_destinations(changed, recorded, state, now);
             }
             // The quorum that enrolled this signer knew the policy, and the other signers counted
             // the earlier requests. But time-locked transfers must still wait by this signer's
@@ -205,7 +205,7 @@ impl Arrivals {
         now: Timestamp,
     ) {
         if let TransferEvent::Requested(requested) = event {
-            self.note_request(requested, recorded, state, now);
+            self.track_late_request(requested, recorded, state, now);
         } else if let TransferEvent::Approved(_) = event {
             let request = state.transfers.get(&id).and_then(Transfer::request);
             let start = WaitStart::Transfer(id);
@@ -222,13 +222,13 @@ impl Arrivals {
         }
         let Some(Transfer::Closed(_)) = state.transfers.get(&id) else { return };
         self.waits.remove(&WaitStart::Transfer(id));
-        if state.frees_limits(id) {
+        if state.releases_velocity(id) {
             self.late.free(id);
         }
     }
 
     /// Makes a late transfer request count toward velocity limits from its arrival.
-    fn note_request(
+    fn track_late_request(
         &mut self,
         requested: &Requested,
         recorded: RecordedEvent<'_>,
@@ -240,13 +240,13 @@ impl Arrivals {
             let sight =
                 SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
             let requested = usage::CountedRequest::from_event(requested, recorded.time);
-            self.late.note(&state.usage, requested, sight, earliest_now(recorded, now));
+            self.late.note(&state.usage, requested, sight, now_lower_bound(recorded, now));
         }
     }
 
     /// Prunes obsolete allowlist additions, and starts the cooling-off period of those in
     /// `changed`.
-    fn note_destinations(
+    fn track_destinations(
         &mut self,
         changed: &PolicyChanged,
         recorded: RecordedEvent<'_>,
@@ -258,9 +258,9 @@ impl Arrivals {
         let is_on_allowlist = |(network, address): &(Network, Address)| {
             since.get(network).is_some_and(|addresses| addresses.contains_key(address))
         };
-        let earliest_now = earliest_now(recorded, now);
+        let now_lower_bound = now_lower_bound(recorded, now);
         self.listed.retain(|_, (wait, addresses)| {
-            wait.starts_at().plus_seconds(MAX_WAIT_S) > earliest_now
+            wait.starts_at().plus_seconds(MAX_WAIT_S) > now_lower_bound
                 && addresses.iter().any(is_on_allowlist)
         });
         let listed = since.iter().flat_map(|(network, addresses)| {
@@ -281,7 +281,7 @@ impl Arrivals {
     /// Returns `true` if a limit or cooling-off period must count from the entry's arrival rather
     /// than its timestamp.
     fn counts_from_arrival(&self, wait: &WaitingTime, now: Timestamp) -> bool {
-        wait.is_late() && wait.position > self.trusted && !is_past(wait.arrived_by, now)
+        wait.is_late() && wait.position > self.trusted && !is_beyond_retention(wait.arrived_by, now)
     }
 
     /// Accepts the server's timestamps up to `position`, except for the time locks of transfers.
@@ -318,7 +318,7 @@ impl Arrivals {
         now: Timestamp,
     ) -> WaitingTime {
         let wait = self.waiting_time(start, recorded, now);
-        if !self.starts.contains_key(&start) && !is_past(wait.starts_at(), now) {
+        if !self.starts.contains_key(&start) && !is_beyond_retention(wait.starts_at(), now) {
             self.unwritten.push(Arrival { start, starts_at: wait.starts_at() });
         }
         wait
@@ -382,11 +382,11 @@ impl Arrivals {
     ) -> Result<(), Refusal> {
         let approved = self.waits.get(&WaitStart::Transfer(transfer));
         if let Some(wait) = approved {
-            check_waited("its approval", wait, delay_s, now)?;
+            check_delay_elapsed("its approval", wait, delay_s, now)?;
         }
         let mut policies = self.policies.iter();
         policies.try_for_each(|(wait, delay_s)| {
-            check_waited("the policy in force", wait, *delay_s, now)
+            check_delay_elapsed("the policy in force", wait, *delay_s, now)
         })
     }
 
@@ -402,11 +402,13 @@ impl Arrivals {
             *listed_network == network && listed_address == address
         };
         let mut late = self.listed.values().filter(|(_, new)| new.iter().any(is_new));
-        late.try_for_each(|(wait, _)| check_waited("the destination", wait, cooling_off_s, now))
+        late.try_for_each(|(wait, _)| {
+            check_delay_elapsed("the destination", wait, cooling_off_s, now)
+        })
     }
 }
 
-fn check_waited(
+fn check_delay_elapsed(
     what: &str,
     wait: &WaitingTime,
     delay_s: u64,

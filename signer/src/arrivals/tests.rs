@@ -65,13 +65,13 @@ fn a_wait_continues_after_a_restart() {
     let kept = before.unwritten();
     assert_eq!(kept, [Arrival { start: PAYMENT_WAIT, starts_at: at(1_000) }]);
     assert_eq!(before.unwritten(), []);
-    let mut after =
-        Arrivals::default().recall(KnownArrivals { arrivals: kept, ..KnownArrivals::default() });
+    let mut after = Arrivals::default()
+        .merge_journal(KnownArrivals { arrivals: kept, ..KnownArrivals::default() });
     start_wait(&mut after, PAYMENT_WAIT, 4_000);
     assert_eq!(after.unwritten(), []);
     assert_eq!(after.require_waited(PAYMENT, 3_600, at(4_600)), Ok(()));
     // If the process crashed before the journal record was written, the wait starts over.
-    let mut lost = Arrivals::default().recall(KnownArrivals::default());
+    let mut lost = Arrivals::default().merge_journal(KnownArrivals::default());
     start_wait(&mut lost, PAYMENT_WAIT, 4_000);
     let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.code);
     assert_eq!(refused, Err(ErrorCode::TimeLock));
@@ -87,7 +87,7 @@ fn a_mark_covers_all_entries_before_it() {
     }
     assert_eq!(marks.arrived_by(21), None);
     let journal = KnownArrivals { marks: vec![mark(9, 30)], ..KnownArrivals::default() };
-    let mut restarted = Arrivals::default().recall(journal);
+    let mut restarted = Arrivals::default().merge_journal(journal);
     start_wait(&mut restarted, PAYMENT_WAIT, 90_000);
     assert_eq!(restarted.require_waited(PAYMENT, 3_600, at(3_600)), Ok(()), "it was read promptly");
 }
@@ -163,7 +163,7 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
     let arrivals = arrivals.collect();
     let marks = marks.collect();
     let journal = KnownArrivals { arrivals, marks, ..KnownArrivals::default() };
-    let mut arrivals = Arrivals::default().recall(journal);
+    let mut arrivals = Arrivals::default().merge_journal(journal);
     assert_eq!(arrivals.held(), 20_000);
     start_wait(&mut arrivals, PAYMENT_WAIT, 0);
     arrivals.opened();

@@ -19,7 +19,8 @@ use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     airgap::{
         custodians::{
-            Custodian, check, entrust, hand_over, known_custodians, new_passphrase, unlock,
+            Custodian, check, known_custodians, new_passphrase, replace_custodians,
+            seal_for_custodians, unlock,
         },
         medium,
         network::interfaces_up,
@@ -69,7 +70,7 @@ pub(crate) struct CustodiansArguments {
 static CLOCK_CORRECTION: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the host's time with the custodians' correction applied.
-fn custodians_time() -> Timestamp {
+fn corrected_time() -> Timestamp {
     Timestamp::from_micros(now().micros().wrapping_add(CLOCK_CORRECTION.load(Ordering::Relaxed)))
 }
 
@@ -102,7 +103,7 @@ pub(crate) fn init(
     drop(alternate_screen);
     let passphrase = new_passphrase();
     let enrollment = Identity::create_offline(data, name, &passphrase, &mnemonic)?;
-    entrust(data, &passphrase, &custodians)?;
+    seal_for_custodians(data, &passphrase, &custodians)?;
     Ok(enrollment)
 }
 
@@ -116,7 +117,7 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
     let successors = new_custodians(&arguments.custodians, screen)?;
-    hand_over(&arguments.data, &passphrase, &successors)?;
+    replace_custodians(&arguments.data, &passphrase, &successors)?;
     screen.print_line("From now on only these custodians can unlock this signer.")?;
     screen.print_line(
         "Destroy older copies of its disk, because those before can still unlock them.",
@@ -211,7 +212,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
 /// some hosts have no battery-backed clock.
 fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
     loop {
-        let time = custodians_time();
+        let time = corrected_time();
         let question = format!(
             "It is {time} (UTC). Press Enter if that is right, or type the time, such as \
              2026-03-17T10:42:"
@@ -240,7 +241,7 @@ fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Fai
     };
     let KeyStores { hsm, vault } = KeyStores::open(data, hsm.as_ref(), None)?;
     let directory = data.clone();
-    let clock = custodians_time;
+    let clock = corrected_time;
     Ok(Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })?)
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     let to = Config::read(&arguments.to)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
-    check_one_step(&from, &to)
+    check_compatible(&from, &to)
         .map_err(|difference| format!("the two configurations {difference}"))?;
     // Hold the journal lock throughout, so that no running signer can write files under the old
     // key.
@@ -58,7 +58,7 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
 
 /// Checks that one process can use both configurations: the same data directory, and at most one
 /// HSM and one Vault.
-fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
+fn check_compatible(from: &Config, to: &Config) -> Result<(), String> {
     if from.data != to.data {
         return Err(format!(
             "have different data directories: {} and {}",

@@ -139,7 +139,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         let passphrase = Zeroizing::new(hex::encode(Secret::random(32).expose()));
         write_durably(&passphrase_file, passphrase.as_bytes(), IfExists::Keep)?;
     }
-    give_to_owner_of(&data, &passphrase_file)?;
+    chown_to_match(&data, &passphrase_file)?;
     // JSON string literals are valid TOML, so the signer needs no TOML serializer.
     let text = format!(
         "# The server connects to this address. Let no other host reach it.\n\
@@ -158,7 +158,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
 
 /// Changes the owner of `file` to that of the data directory, which the OS package creates for the
 /// service user.
-fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
+fn chown_to_match(data: &Path, file: &Path) -> io::Result<()> {
     let directory = fs::metadata(data)?;
     if fs::symlink_metadata(file)?.uid() == directory.uid() {
         return Ok(());

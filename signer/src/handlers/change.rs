@@ -132,7 +132,7 @@ impl Signer {
                 "this signer's log doesn't contain that change",
             );
         }
-        let change = active.change_under_way(epoch).map_err(key_refusal)?;
+        let change = active.change_in_progress(epoch).map_err(key_refusal)?;
         let log = state.governance.in_force()?.log;
         strongroom_domain::check_trusted(state, change.participants.values())?;
         let position = follower.evidence().for_change(key, round);

@@ -369,11 +369,11 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     });
     if let Some(action) = only_fee {
         let text = format!("{action} this payment. Only the fee is paid:\n{text}");
-        return (text, format!("fee {}", tokens.brief(fee, native)));
+        return (text, format!("fee {}", tokens.display_amount(fee, native)));
     }
     let spent = intent.amount_after_fee(fee).and_then(|paid| intent.leaves(paid, fee)).ok();
     let spent = spent.and_then(|sums| sums.get(&intent.asset).copied());
-    (text, tokens.brief(spent.unwrap_or(intent.amount), intent.asset))
+    (text, tokens.display_amount(spent.unwrap_or(intent.amount), intent.asset))
 }
 
 /// Enforces separation of duties: returns a refusal if any of the custodians approved the payment.

@@ -40,7 +40,7 @@ impl Signer {
                 return refuse("these shares are already proven".to_owned());
             }
             let log = state.governance.in_force()?.log;
-            Ok(approval_message::proof_of_possession(log, key, epoch, active.proven_as()))
+            Ok(approval_message::proof_of_possession(log, key, epoch, active.proof_identity()))
         };
         let position = |evidence: &RequiredPositions| evidence.for_proof_of_possession(key);
         let (active, text) = self.key_to_prove(key, position, write_message)?;

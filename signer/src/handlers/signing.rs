@@ -144,7 +144,7 @@ impl Signer {
         // A finished transfer's signing history is pruned. If the transfer is finished only in this
         // signer's log, an abstention could be misused in a log where it is still open.
         let Some(request) = logged.request() else {
-            return Ok(logged.not_now()?);
+            return Ok(logged.wrong_state()?);
         };
         if !self.has_history_since(state, request.approved_at) {
             let reason = "this signer's journal is incomplete for the time since the transfer was \

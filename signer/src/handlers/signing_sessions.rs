@@ -125,7 +125,7 @@ impl Sessions {
     }
 
     /// Stores a session for its next round, unless a newer one has superseded it.
-    fn put_back(&mut self, waiting: PendingSession) {
+    fn store_pending(&mut self, waiting: PendingSession) {
         let sessions = self.by_target.entry(target(waiting.work)).or_default();
         if sessions.begun.back() == Some(&waiting.session) {
             sessions.waiting = Some(waiting);
@@ -271,7 +271,7 @@ impl Signer {
             );
         };
         let id = unique_session_id(work, session);
-        let verifies_own_part = self.may_be_accused(work);
+        let verifies_own_part = self.may_be_blamed(work);
         let started = share.start_signing(&SigningSession {
             id,
             signers: numbers,
@@ -289,7 +289,7 @@ impl Signer {
     /// Returns whether the server would blame this signer for an invalid partial signature in a
     /// session that begins now. For a transfer, it does so only in a repeated session (decision
     /// 0042).
-    fn may_be_accused(&self, work: SessionPurpose) -> bool {
+    fn may_be_blamed(&self, work: SessionPurpose) -> bool {
         let target @ Target::Transfer(_) = target(work) else { return true };
         self.sessions().by_target.contains_key(&target)
     }
@@ -315,7 +315,7 @@ impl Signer {
             Ok(received) => received,
             // No nonce was consumed, so the round can be retried.
             Err(error) => {
-                self.sessions().put_back(waiting);
+                self.sessions().store_pending(waiting);
                 return Err(error);
             }
         };
@@ -339,7 +339,7 @@ impl Signer {
                 let sent = messages.round;
                 let next =
                     PendingSession { session, work, sent, checked, active, signers, round: next };
-                self.sessions().put_back(next);
+                self.sessions().store_pending(next);
                 Ok(SignerResponse::Stepped { message: Bytes(broadcast), private_messages })
             }
             RoundOutcome::PartialSignatures(bytes) => {

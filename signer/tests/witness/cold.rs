@@ -105,7 +105,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
     let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
-    let text = approval_message::proof_of_possession(LOG, key, 1, active.proven_as());
+    let text = approval_message::proof_of_possession(LOG, key, 1, active.proof_identity());
     let digest = proof_of_possession::digest(&text);
     // Signatures go in the descriptor's key order. Fill every slot with ours, then overwrite the
     // other two.

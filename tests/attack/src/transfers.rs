@@ -236,7 +236,7 @@ impl Heist {
             .map(|withdrawal| withdrawal.account)
             .chain([intent.account]);
         let first: Vec<_> = accounts
-            .flat_map(|account| log.state.cancellations.spent_next(account, intent.wallet))
+            .flat_map(|account| log.state.cancellations.required_parents(account, intent.wallet))
             .collect();
         let mut spare: Vec<_> = utxos.free.values().filter(|utxo| !inputs.contains(utxo)).collect();
         spare.shuffle(&mut self.random);

@@ -267,8 +267,7 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
 fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
-    let canceled_on_chain =
-        CanceledOnChain { attempt, transaction, block: block(), fee };
+    let canceled_on_chain = CanceledOnChain { attempt, transaction, block: block(), fee };
     let transfer = cast::transfer(transfer);
     Some(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }

@@ -115,7 +115,7 @@ impl BitcoinNode {
         // as 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
         let result = self.rpc.request("getblock", json!([hash, verbosity])).await;
-        let Some(response) = off_chain_is_absent(result)? else { return Ok(None) };
+        let Some(response) = none_if_stale_block(result)? else { return Ok(None) };
         let block = block::read(response, hash, self.chain);
         block.map_err(|reason| self.rpc.malformed("getblock", &reason))
     }
@@ -194,7 +194,7 @@ impl ChainNode for BitcoinNode {
 }
 
 /// Maps the errors for an unknown block (-5) and a stale block (btcd) to `None`.
-fn off_chain_is_absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
+fn none_if_stale_block<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     absent_if(response, |code, message| {
         code == -5 || (code == -32603 && message.contains("not in the main chain"))
     })

@@ -31,7 +31,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     // The second message is btcd's, and the third is bchd's.
     const CONFLICTING: [&str; 3] =
         ["txn-mempool-conflict", "already spent in mempool", "already spent by transaction"];
-    const TOO_CHEAP: [&str; 9] = [
+    const LOW_FEE_ERRORS: [&str; 9] = [
         "min relay fee not met",
         "mempool min fee not met",
         "insufficient fee",
@@ -55,7 +55,7 @@ pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
         DESERIALIZATION => RejectionReason::Invalid,
         _ if mentions(&SUPERSEDED) => RejectionReason::Superseded,
         _ if mentions(&CONFLICTING) => RejectionReason::Conflicting,
-        _ if mentions(&TOO_CHEAP) => RejectionReason::FeeTooLow,
+        _ if mentions(&LOW_FEE_ERRORS) => RejectionReason::FeeTooLow,
         _ => RejectionReason::Invalid,
     }))
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_domain::{BlockHash, Txid, deposit::BlockRef};
 
-use super::{BitcoinNode, absent_if, off_chain_is_absent};
+use super::{BitcoinNode, absent_if, none_if_stale_block};
 use crate::hash::Hash;
 use crate::{Inclusion, NodeError, TransactionStatus};
 
@@ -77,7 +77,7 @@ async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStat
     };
     let response = node.rpc.request::<Header>("getblockheader", json!([block, true])).await;
     // The index may still point to a block that was reorged out.
-    let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
+    let Some(header) = none_if_stale_block(response)? else { return Ok(None) };
     let Some(confirmations) = u64::try_from(header.confirmations).ok().filter(|n| *n > 0) else {
         return Ok(None);
     };
@@ -102,7 +102,7 @@ async fn search(
     while let Some(block) = next {
         let response = node.rpc.request::<Header>("getblock", json!([block, 1])).await;
         // The block was reorged out. The caller notices that the tip has changed.
-        let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
+        let Some(header) = none_if_stale_block(response)? else { return Ok(None) };
         let height = header.height;
         if height != expected {
             let reason = format!("block {block} at height {height}, expected {expected}");

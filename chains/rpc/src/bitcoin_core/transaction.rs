@@ -7,7 +7,7 @@
 use super::{
     BitcoinNode, absent_if,
     block::{self, Block, Output, TransactionResponse},
-    off_chain_is_absent,
+    none_if_stale_block,
     status::{Header, REORG_MARGIN},
 };
 use crate::{IsOurs, NodeError, TransactionStatus, hash::Hash};
@@ -48,7 +48,7 @@ impl BitcoinNode {
             return Ok(None);
         };
         let response = self.rpc.request::<Header>("getblockheader", json!([best, true])).await;
-        let Some(best) = off_chain_is_absent(response)? else { return Ok(None) };
+        let Some(best) = none_if_stale_block(response)? else { return Ok(None) };
         // A UTXO in the best block itself has one confirmation.
         let Some(height) = best.height.saturating_add(1).checked_sub(deep) else { return Ok(None) };
         let Some(block) = self.block_hash(height).await? else { return Ok(None) };

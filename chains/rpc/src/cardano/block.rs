@@ -252,7 +252,7 @@ impl CardanoNode {
 }
 
 /// Returns one payment for each asset in an output. Tokens must come before ADA: see
-/// [`DepositSeen::place_in`].
+/// [`DepositSeen::token_locator`].
 fn payments_in<'a>(
     transaction: &Txid,
     output: &Output,
@@ -266,7 +266,7 @@ fn payments_in<'a>(
         let place = if asset.is_native() {
             outpoint.clone()
         } else {
-            DepositSeen::place_in(&outpoint, asset)
+            DepositSeen::token_locator(&outpoint, asset)
         };
         let to = to.clone();
         let origin = DepositOrigin::Payment;

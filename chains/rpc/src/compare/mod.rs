@@ -368,7 +368,7 @@ impl RecordedFunds {
                 recorded
                     .extend(assets.map(|(asset, held)| ((*asset, address.clone()), held.amount)));
                 let possible =
-                    possible_items(state, account, derived.account, active_wallet.network);
+                    candidate_nfts(state, account, derived.account, active_wallet.network);
                 if !possible.is_empty() {
                     items.insert(address.clone(), possible);
                 }
@@ -511,7 +511,7 @@ fn balances<'a>(
 
 /// Returns the items that an address may hold: those recorded there, and those for which its client
 /// has an account. The latter may have arrived before the account was opened.
-fn possible_items(
+fn candidate_nfts(
     state: &State,
     account: &ChainAccount,
     owner: Option<AccountId>,

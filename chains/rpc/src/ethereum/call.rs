@@ -122,7 +122,7 @@ impl EthereumNode {
     }
 
     /// See [`ChainNode::tokens_taken`](crate::ChainNode::tokens_taken).
-    pub(super) async fn taken_by_call(
+    pub(super) async fn tokens_spent_by_call(
         &self,
         caller: &Address,
         id: &Txid,

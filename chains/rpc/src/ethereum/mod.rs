@@ -323,7 +323,7 @@ impl ChainNode for EthereumNode {
         block: &'a BlockRef,
         tokens: &'a Tokens,
     ) -> NodeFuture<'a, Option<AssetAmounts>> {
-        Box::pin(self.taken_by_call(caller, id, block, tokens))
+        Box::pin(self.tokens_spent_by_call(caller, id, block, tokens))
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {

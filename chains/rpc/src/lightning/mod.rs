@@ -4,7 +4,7 @@
 //! node, which executes signed instructions (*orders* in its API). The gate numbers every event
 //! that changes the node's funds: a payment received or an instruction completed. This client
 //! presents each event as a block, and each instruction as a transaction. Events are numbered from
-//! 1, so height 0 is a synthetic, empty genesis block ([`beginning`]).
+//! 1, so height 0 is a synthetic, empty genesis block ([`genesis_block`]).
 
 use crate::{
     BroadcastOutcome, BroadcastRejection, ChainNode, Endpoint, NodeError, RejectionReason,
@@ -21,7 +21,7 @@ use strongroom_chains::{
         LightningTxParams,
         gate::{
             CreatedInvoice, GateDeposit, GateEvent, GateFunds, GateStatus, InstructionFailure,
-            InstructionProgress, InvoiceRequest, beginning,
+            InstructionProgress, InvoiceRequest, genesis_block,
         },
     },
 };
@@ -117,7 +117,7 @@ impl ChainNode for LightningNode {
     fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move {
             if height == 0 {
-                return Ok(Some(beginning().hash));
+                return Ok(Some(genesis_block().hash));
             }
             Ok(self.event(height).await?.map(|event| event.at.hash))
         })
@@ -132,7 +132,7 @@ impl ChainNode for LightningNode {
         Box::pin(async move {
             let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
             if height == 0 {
-                return Ok(Some(payments.into_block(beginning(), None)));
+                return Ok(Some(payments.into_block(genesis_block(), None)));
             }
             let Some(event) = self.event(height).await? else { return Ok(None) };
             // `arrival` is the incoming payment, or `None` if the event is a completed instruction.

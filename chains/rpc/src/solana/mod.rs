@@ -97,7 +97,7 @@ struct SignatureStatus {
 
 /// An entry of `getSignaturesForAddress`: a transaction that references an account.
 #[derive(Deserialize)]
-struct Mention {
+struct SignatureInfo {
     signature: Txid,
     err: Value,
 }
@@ -209,7 +209,8 @@ impl SolanaNode {
     /// txid, because the txid is a signature, and signers can sign the same message more than once.
     async fn receipt_creator(&self, account: &Address) -> Result<Option<Bytes>, NodeError> {
         let request = json!([account, { "commitment": "finalized" }]);
-        let mentions: Vec<Mention> = self.rpc.request("getSignaturesForAddress", request).await?;
+        let mentions: Vec<SignatureInfo> =
+            self.rpc.request("getSignaturesForAddress", request).await?;
         // The node returns the newest first. Start with the oldest, because third parties can send
         // to the account after its creation.
         let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());

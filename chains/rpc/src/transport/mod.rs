@@ -175,7 +175,7 @@ impl Transport {
     }
 
     /// Forces a new chain ID check before the next call if this result indicates an outage.
-    fn note_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
+    fn recheck_on_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
         if response.as_ref().is_err_and(NodeError::is_unavailable) {
             self.is_chain_checked.store(false, Ordering::Release);
         }
@@ -206,8 +206,9 @@ impl Transport {
         };
         let too_slow =
             |_| Err(self.unavailable(format!("no response to {method} within {limit:?}")));
-        let raw =
-            self.note_outage(tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow))?;
+        let raw = self.recheck_on_outage(
+            tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow),
+        )?;
         let text = raw.as_deref().map_or("null", RawValue::get);
         serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
     }
@@ -222,7 +223,9 @@ impl Transport {
     ) -> Result<(u16, Vec<u8>), NodeError> {
         self.check_chain().await?;
         let request = self.http.post(self.path(method)).header("content-type", kind).body(bytes);
-        self.note_outage(self.exchange(method, request.timeout(self.endpoint.time_limit)).await)
+        self.recheck_on_outage(
+            self.exchange(method, request.timeout(self.endpoint.time_limit)).await,
+        )
     }
 
     /// Returns the URL of a REST method.

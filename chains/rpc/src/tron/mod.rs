@@ -92,7 +92,7 @@ impl ChainNode for TronNode {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn final_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
+    fn finalized_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
         Box::pin(async move {
             let time_ms = self.last_block().await?.time_ms();
             Ok(Some(Timestamp::from_micros(time_ms.saturating_mul(1_000))))

@@ -20,7 +20,7 @@ const COSIGNERS: RangeInclusive<usize> = 3..=10;
 
 /// The weight of an input's non-witness data: outpoint (36 bytes), empty script (1) and sequence
 /// (4), at 4 weight units per byte (BIP 141).
-const OUTSIDE_WITNESS: u64 = 4 * 41;
+const NON_WITNESS_WEIGHT: u64 = 4 * 41;
 /// A length prefix, a low-*s* DER signature (at most 71 bytes) and the sighash type byte.
 const ECDSA_SIGNATURE: u64 = 1 + 72;
 /// A length prefix and a BIP 340 signature without a sighash type byte.
@@ -202,7 +202,7 @@ impl Descriptor {
         };
         let script_length = if script < 0xfd { 1 } else { 3 };
         // The witness item count takes one byte.
-        WeightUnits(OUTSIDE_WITNESS + 1 + other_items + script_length + script)
+        WeightUnits(NON_WITNESS_WEIGHT + 1 + other_items + script_length + script)
     }
 
     /// Derives the scripts of the address at `path`. Returns `None` if a key can't be derived

@@ -8,7 +8,7 @@
 use super::{
     super::{
         Chain, DecodeError,
-        psbt::{check_inputs, check_money},
+        psbt::{check_inputs, check_money_range},
     },
     Descriptor, DescriptorError, UnsignedTx,
     unsigned::{MAX_BYTES, Spent},
@@ -135,7 +135,7 @@ impl PartlySigned {
             (scripts.output == paid.script_pubkey).then_some((path, scripts))
         });
         let returns = returns.collect();
-        check_money(chain, spent.iter().map(|spent| &spent.output), &transaction)?;
+        check_money_range(chain, spent.iter().map(|spent| &spent.output), &transaction)?;
         let descriptor = descriptor.clone();
         let unsigned = UnsignedTx { chain, descriptor, transaction, spent, returns };
         let signatures = unsigned.signatures(&psbt)?;

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 mod tests;
 
 /// The upper bound on delays, cooling-off periods and proposal lifetimes: 30 days, in seconds.
-/// `usage::KEEP_S` depends on it.
+/// `usage::MAX_LOOKBACK_S` depends on it.
 pub const MAX_WAIT_S: u64 = 30 * 86_400;
 /// The upper bound on how long a price stays valid: one week, in seconds.
 pub const MAX_PRICE_S: u64 = 7 * 86_400;

@@ -258,22 +258,22 @@ fn values_beyond_a_limit_are_refused() {
     let changes: [Change; 38] = [
         |p| {
             p.offline_sessions =
-                Some(OfflineSessionLimits { max_age_s: 3_599, ..OfflineSessionLimits::USUAL });
+                Some(OfflineSessionLimits { max_age_s: 3_599, ..OfflineSessionLimits::DEFAULT });
         },
         |p| {
             p.offline_sessions =
-                Some(OfflineSessionLimits { max_age_s: 604_801, ..OfflineSessionLimits::USUAL });
+                Some(OfflineSessionLimits { max_age_s: 604_801, ..OfflineSessionLimits::DEFAULT });
         },
         |p| {
             p.offline_sessions = Some(OfflineSessionLimits {
                 transfer_lifetime_s: 59,
-                ..OfflineSessionLimits::USUAL
+                ..OfflineSessionLimits::DEFAULT
             });
         },
         |p| {
             let transfer_lifetime_s = MAX_WAIT_S + 1;
             p.offline_sessions =
-                Some(OfflineSessionLimits { transfer_lifetime_s, ..OfflineSessionLimits::USUAL });
+                Some(OfflineSessionLimits { transfer_lifetime_s, ..OfflineSessionLimits::DEFAULT });
         },
         |p| p.reserves_every_s = Some(MIN_EPOCH_S - 1),
         |p| p.proposal_lifetime_s = 59,

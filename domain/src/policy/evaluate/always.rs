@@ -8,7 +8,7 @@ use super::{Evaluation, RuleOutcome};
 use crate::{
     WalletId,
     policy::{EffectKind, Label, PolicyRule, Quorums, RuleVerdict},
-    wallet::paid_successor,
+    wallet::destination_successor,
 };
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Evaluation<'_> {
         if let Some(wallet) = self.case.refills {
             return Some(refill_reason(wallet));
         }
-        paid_successor(self.case.facts.wallets, self.case.intent)
+        destination_successor(self.case.facts.wallets, self.case.intent)
             .map(|_| "it is the account's own address in the successor of the wallet".to_owned())
     }
 
@@ -111,7 +111,7 @@ impl Evaluation<'_> {
             }
         };
         let initiator = BTreeSet::from([self.case.initiator]);
-        let maker_not_checker = if quorums.still_possible_without(&initiator) {
+        let maker_not_checker = if quorums.reachable_without(&initiator) {
             RuleOutcome::pass("enough others can approve it")
         } else {
             RuleOutcome::refuse("without the one who asks, too few can approve it")

@@ -144,7 +144,7 @@ impl Evaluation<'_> {
         let fits_all_sets =
             scope.fits_wallet(intent.wallet, intent.network, case.wallet_tier, paid)
                 && fits(&scope.clients, &case.client)
-                && fits_some(&scope.classes, case.class)
+                && fits_optional(&scope.classes, case.class)
                 && scope.fits_destination(self.listed)
                 && fits(&scope.initiators, &case.initiator);
         match scope.over {
@@ -160,7 +160,7 @@ impl Evaluation<'_> {
 }
 
 /// Like [`fits`], for an optional value. `None` matches only an empty set.
-pub(super) fn fits_some<T: Ord>(set: &BTreeSet<T>, value: Option<&T>) -> bool {
+pub(super) fn fits_optional<T: Ord>(set: &BTreeSet<T>, value: Option<&T>) -> bool {
     set.is_empty() || value.is_some_and(|value| set.contains(value))
 }
 

@@ -163,7 +163,7 @@ pub(super) fn assets(policy: &Policy, scope: &Scope) -> Vec<Asset> {
 }
 
 /// Whether some value matches both scope filters. An empty set matches everything.
-fn meet<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
+fn filters_overlap<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
     a.is_empty() || b.is_empty() || !a.is_disjoint(b)
 }
 
@@ -172,12 +172,13 @@ pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
     let both = assets(policy, b);
     let is_in_both = |listed| a.fits_destination(Some(listed)) && b.fits_destination(Some(listed));
     assets(policy, a).iter().any(|asset| both.contains(asset))
-        && meet(&a.wallets, &b.wallets)
-        && meet(&a.wallet_tiers, &b.wallet_tiers)
-        && meet(&a.clients, &b.clients)
-        && meet(&a.classes, &b.classes)
-        && (meet(&a.destinations, &b.destinations) || policy.destinations.iter().any(is_in_both))
-        && meet(&a.initiators, &b.initiators)
+        && filters_overlap(&a.wallets, &b.wallets)
+        && filters_overlap(&a.wallet_tiers, &b.wallet_tiers)
+        && filters_overlap(&a.clients, &b.clients)
+        && filters_overlap(&a.classes, &b.classes)
+        && (filters_overlap(&a.destinations, &b.destinations)
+            || policy.destinations.iter().any(is_in_both))
+        && filters_overlap(&a.initiators, &b.initiators)
 }
 
 /// Returns the reason why `rule` applies to no transfer that could pass, if that is so.
@@ -249,7 +250,7 @@ fn unmeetable(quorums: &Quorums) -> Option<String> {
     {
         return Some(refusal.reason);
     }
-    let is_indispensable = |user: &&_| !quorums.still_possible_without(&BTreeSet::from([**user]));
+    let is_indispensable = |user: &&_| !quorums.reachable_without(&BTreeSet::from([**user]));
     let users = quorums.users();
     let indispensable = users.iter().filter(is_indispensable).count();
     (indispensable > 0).then(|| {

@@ -114,7 +114,7 @@ impl Quorums {
                 self.approvals()
             ));
         }
-        if !self.still_possible_without(&BTreeSet::new()) {
+        if !self.reachable_without(&BTreeSet::new()) {
             let reason = "the groups have too few users to meet it together";
             return ErrorCode::PolicyInvalid.refuse(reason);
         }
@@ -148,7 +148,7 @@ impl Quorums {
 
     /// Returns whether the quorums can be reached without the `absent` users, such as the initiator
     /// and those who rejected the proposal.
-    pub(crate) fn still_possible_without(&self, absent: &BTreeSet<UserId>) -> bool {
+    pub(crate) fn reachable_without(&self, absent: &BTreeSet<UserId>) -> bool {
         self.satisfied_by(&self.users().difference(absent).copied().collect())
     }
 }

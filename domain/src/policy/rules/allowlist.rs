@@ -67,7 +67,7 @@ impl RuleKind for Allowlist {
 }
 
 impl RuleParameters for Allowlist {
-    type InFile = AllowlistText;
+    type FileRepr = AllowlistText;
 
     fn read(text: AllowlistText, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { cooling_off_s: text.cooling_off.0 })

@@ -41,7 +41,7 @@ impl RuleKind for Approvals {
 
 impl RuleParameters for Approvals {
     /// One string per requirement, such as `2 of treasury`.
-    type InFile = Vec<String>;
+    type FileRepr = Vec<String>;
 
     fn read(texts: Vec<String>, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { require: read_requirements(&texts)? })

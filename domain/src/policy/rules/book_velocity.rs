@@ -6,8 +6,8 @@
 
 use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, ErrorCode, State, Timestamp, TransferId, UserId, policy::evaluate::fits_some,
-    usage::CountedFor,
+    ClientId, ErrorCode, State, Timestamp, TransferId, UserId, policy::evaluate::fits_optional,
+    usage::VelocityGroup,
 };
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -33,8 +33,12 @@ pub(crate) struct BookDebit {
 
 impl BookDebit {
     /// Returns the usage counters that this debit is added to.
-    pub(crate) const fn groups(&self) -> [CountedFor; 3] {
-        [CountedFor::Client(self.client), CountedFor::Initiator(self.initiator), CountedFor::All]
+    pub(crate) const fn groups(&self) -> [VelocityGroup; 3] {
+        [
+            VelocityGroup::Client(self.client),
+            VelocityGroup::Initiator(self.initiator),
+            VelocityGroup::All,
+        ]
     }
 }
 
@@ -75,7 +79,7 @@ impl RuleKind for BookVelocity {
 }
 
 impl RuleParameters for BookVelocity {
-    type InFile = VelocityText;
+    type FileRepr = VelocityText;
 
     fn read(text: VelocityText, policy: &Policy) -> Result<Self, QuantityError> {
         Velocity::read(text, policy).map(Self)
@@ -117,7 +121,7 @@ impl Policy {
             let mut groups = BTreeMap::<_, (bool, Vec<_>)>::new();
             for debit in debits.iter().filter(|debit| is_counted(debit.asset)) {
                 let applies = fits(&scope.clients, &debit.client)
-                    && fits_some(&scope.classes, self.class(&state.clients, debit.client))
+                    && fits_optional(&scope.classes, self.class(&state.clients, debit.client))
                     && fits(&scope.initiators, &debit.initiator);
                 for group in debit.groups().into_iter().filter(|group| group.per() == limit.per) {
                     let (is_limited, amounts) = groups.entry(group).or_default();
@@ -136,9 +140,9 @@ impl Policy {
                     .filter(|(asset, sum)| is_counted(*asset) && !sum.is_zero())
                     .chain(amounts);
                 if let Err(reason) = self.check_sum(state, limit, all, now) {
-                    let whose = whose(&group);
+                    let group_suffix = group_suffix(&group);
                     return ErrorCode::Policy
-                        .refuse(format!("{id} (book-velocity){whose}: {reason}"));
+                        .refuse(format!("{id} (book-velocity){group_suffix}: {reason}"));
                 }
             }
         }
@@ -174,7 +178,7 @@ impl Policy {
             return Ok(());
         }
         let [sum, max] = [sum, max].map(|amount| match asset {
-            Some(asset) => self.tokens.brief(amount, asset),
+            Some(asset) => self.tokens.display_amount(amount, asset),
             None => VelocityLimit::Value { minor_units: amount }.write(self),
         });
         let window = duration(limit.window_s);
@@ -183,11 +187,13 @@ impl Policy {
 }
 
 /// Returns the part of a refusal that names the client or initiator whose limit was exceeded.
-fn whose(group: &CountedFor) -> String {
+fn group_suffix(group: &VelocityGroup) -> String {
     match group {
-        CountedFor::Client(client) => format!(", for client {client}"),
-        CountedFor::Initiator(initiator) => format!(", for initiator {initiator}"),
-        CountedFor::Wallet(_) | CountedFor::Destination(..) | CountedFor::All => String::new(),
+        VelocityGroup::Client(client) => format!(", for client {client}"),
+        VelocityGroup::Initiator(initiator) => format!(", for initiator {initiator}"),
+        VelocityGroup::Wallet(_) | VelocityGroup::Destination(..) | VelocityGroup::All => {
+            String::new()
+        }
     }
 }
 

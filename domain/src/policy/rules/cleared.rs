@@ -11,7 +11,7 @@ use crate::{
     deposit::DepositSeen,
     policy::{
         Threshold,
-        evaluate::{fits_some, refill_reason},
+        evaluate::{fits_optional, refill_reason},
     },
     price::Prices,
     screening::ScreeningCheck,
@@ -87,7 +87,7 @@ impl RuleKind for Cleared {
 }
 
 impl RuleParameters for Cleared {
-    type InFile = ClearedText;
+    type FileRepr = ClearedText;
 
     fn read(text: ClearedText, _: &Policy) -> Result<Self, QuantityError> {
         let max_age_s = text.max_age.map_or(DEFAULT_SCREENING_AGE_S, |max_age| max_age.0);
@@ -217,7 +217,7 @@ impl Policy {
             && scope.initiators.is_empty()
             && scope.fits_wallet(seen.wallet, *network, *wallet_tier, paid)
             && fits(&scope.clients, client)
-            && fits_some(&scope.classes, *class)
+            && fits_optional(&scope.classes, *class)
     }
 }
 

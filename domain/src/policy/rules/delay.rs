@@ -31,7 +31,7 @@ impl RuleKind for Delay {
 }
 
 impl RuleParameters for Delay {
-    type InFile = TimeSpan;
+    type FileRepr = TimeSpan;
 
     fn read(span: TimeSpan, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { seconds: span.0 })

@@ -102,7 +102,7 @@ impl RuleKind for Hours {
 }
 
 impl RuleParameters for Hours {
-    type InFile = HoursText;
+    type FileRepr = HoursText;
 
     fn read(text: HoursText, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { days: text.days, from_minute: text.from.0, to_minute: text.to.0 })

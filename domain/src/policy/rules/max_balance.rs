@@ -103,7 +103,7 @@ impl RuleKind for MaxBalance {
 }
 
 impl RuleParameters for MaxBalance {
-    type InFile = MaxBalanceText;
+    type FileRepr = MaxBalanceText;
 
     fn read(text: MaxBalanceText, policy: &Policy) -> Result<Self, QuantityError> {
         let (asset, max) = read_asset_amount(&text.max, policy)?;

@@ -52,7 +52,7 @@ impl RuleKind for MaxFee {
 }
 
 impl RuleParameters for MaxFee {
-    type InFile = MaxFeeText;
+    type FileRepr = MaxFeeText;
 
     fn read(text: MaxFeeText, policy: &Policy) -> Result<Self, QuantityError> {
         let (asset, max) = read_asset_amount(&text.max, policy)?;

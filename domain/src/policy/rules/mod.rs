@@ -98,13 +98,13 @@ pub(crate) trait RuleKind {
 /// The parameters of a rule kind: their form in policy files, and how their strictness compares.
 trait RuleParameters: Sized {
     /// The representation in a policy file, such as `"1h"` in `delay = "1h"`.
-    type InFile;
+    type FileRepr;
 
     /// Parses the parameters. `policy` supplies the tokens and the currency, and has no rules yet.
-    fn read(text: Self::InFile, policy: &Policy) -> Result<Self, QuantityError>;
+    fn read(text: Self::FileRepr, policy: &Policy) -> Result<Self, QuantityError>;
 
     /// Formats the parameters for a policy file. Must round-trip through [`Self::read`].
-    fn write(&self, policy: &Policy) -> Self::InFile;
+    fn write(&self, policy: &Policy) -> Self::FileRepr;
 
     /// Returns whether these parameters allow nothing more than `old` does, or than a policy
     /// without the rule if `old` is `None`.
@@ -219,7 +219,7 @@ macro_rules! rules {
             $set: BTreeSet<$Item>,)*
             over: Option<String>,
             $($switch: Option<bool>,)*
-            $($field: Option<<$Rule as RuleParameters>::InFile>,)*
+            $($field: Option<<$Rule as RuleParameters>::FileRepr>,)*
         }
 
         impl RuleText {

@@ -46,7 +46,7 @@ impl RuleKind for Compromise {
 }
 
 impl RuleParameters for Compromise {
-    type InFile = OnCompromise;
+    type FileRepr = OnCompromise;
 
     fn read(response: OnCompromise, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { response })

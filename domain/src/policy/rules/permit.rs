@@ -27,13 +27,14 @@ impl RuleKind for Permit {
             let reason = format!("rule {} forbids everything that it permits", other.id);
             (FindingKind::Contradicts, reason)
         });
-        let holes = holes(policy, rule).into_iter().map(|reason| (FindingKind::Hole, reason));
-        contradictions.chain(holes).collect()
+        let coverage_gaps =
+            coverage_gaps(policy, rule).into_iter().map(|reason| (FindingKind::Hole, reason));
+        contradictions.chain(coverage_gaps).collect()
     }
 }
 
 /// Describes what a permit allows without a limit, and what it allows but can't be carried out.
-fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
+fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
     let mut reasons = Vec::new();
     // A rule that exempts the highest client class closes no hole, because those clients can
     // withdraw too.

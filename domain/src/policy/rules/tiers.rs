@@ -135,7 +135,7 @@ impl RuleKind for Tiers {
 }
 
 impl RuleParameters for Tiers {
-    type InFile = TiersText;
+    type FileRepr = TiersText;
 
     fn read(text: TiersText, policy: &Policy) -> Result<Self, QuantityError> {
         let (measure, places) = match (text.asset, text.by_value) {

@@ -8,14 +8,14 @@ use super::prelude::*;
 use crate::{
     Timestamp, TransferId,
     clients::Clients,
-    policy::evaluate::fits_some,
-    usage::{CountedFor, Tally, Usage},
+    policy::evaluate::fits_optional,
+    usage::{Tally, Usage, VelocityGroup},
     wallet::Wallet,
 };
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The longest window: 31 days. Raising it requires raising `usage::KEEP_S`, or sums would be
+/// The longest window: 31 days. Raising it requires raising `usage::MAX_LOOKBACK_S`, or sums would be
 /// pruned too early.
 pub const MAX_WINDOW_S: u64 = 31 * 86_400;
 /// The shortest window: one hour, the size of a usage bucket.
@@ -81,13 +81,13 @@ impl RuleKind for Velocity {
         let case = transfer.case;
         let intent = case.intent;
         let group = match per {
-            LimitPer::Wallet => CountedFor::Wallet(intent.wallet),
-            LimitPer::Client => CountedFor::Client(case.client),
+            LimitPer::Wallet => VelocityGroup::Wallet(intent.wallet),
+            LimitPer::Client => VelocityGroup::Client(case.client),
             LimitPer::Destination => {
-                CountedFor::Destination(intent.network(), intent.destination.clone())
+                VelocityGroup::Destination(intent.network(), intent.destination.clone())
             }
-            LimitPer::Initiator => CountedFor::Initiator(case.initiator),
-            LimitPer::All => CountedFor::All,
+            LimitPer::Initiator => VelocityGroup::Initiator(case.initiator),
+            LimitPer::All => VelocityGroup::All,
         };
         let usage = case.facts.usage;
         let request_number = usage.number(intent.transfer);
@@ -171,7 +171,7 @@ impl RuleKind for Velocity {
 }
 
 impl RuleParameters for Velocity {
-    type InFile = VelocityText;
+    type FileRepr = VelocityText;
 
     fn read(text: VelocityText, policy: &Policy) -> Result<Self, QuantityError> {
         let max = VelocityLimit::read(&text.max, policy)?;
@@ -253,28 +253,28 @@ impl Scope {
     /// Returns whether a limit with this scope applies to some of the transfers in `group`.
     fn applies_to_group(
         &self,
-        group: &CountedFor,
+        group: &VelocityGroup,
         policy: &Policy,
         wallets: &BTreeMap<WalletId, Wallet>,
         clients: &Clients,
     ) -> bool {
         match group {
-            CountedFor::Wallet(id) => {
+            VelocityGroup::Wallet(id) => {
                 let active_wallet = wallets.get(id).and_then(|wallet| wallet.active().ok());
                 fits(&self.wallets, id)
                     && active_wallet
                         .is_some_and(|active_wallet| fits(&self.wallet_tiers, &active_wallet.tier))
             }
-            CountedFor::Client(client) => {
+            VelocityGroup::Client(client) => {
                 fits(&self.clients, client)
-                    && fits_some(&self.classes, policy.class(clients, *client))
+                    && fits_optional(&self.classes, policy.class(clients, *client))
             }
-            CountedFor::Destination(network, address) => {
+            VelocityGroup::Destination(network, address) => {
                 fits(&self.networks, network)
                     && self.fits_destination(policy.listed(*network, address))
             }
-            CountedFor::Initiator(user) => fits(&self.initiators, user),
-            CountedFor::All => true,
+            VelocityGroup::Initiator(user) => fits(&self.initiators, user),
+            VelocityGroup::All => true,
         }
     }
 }
@@ -289,7 +289,7 @@ pub struct LimitUsed {
     /// The rule's limit.
     pub max: VelocityLimit,
     /// The wallet, client or other group whose transfers were summed.
-    pub counted_for: CountedFor,
+    pub counted_for: VelocityGroup,
     /// The usage within the window, in the unit of `max`.
     pub used: Amount,
     /// Whether `used` omits transfers whose value is unknown.
@@ -322,14 +322,14 @@ impl Policy {
         &self,
         usage: &Usage,
         wallets_and_clients: (&BTreeMap<WalletId, Wallet>, &Clients),
-        groups: &BTreeSet<CountedFor>,
+        groups: &BTreeSet<VelocityGroup>,
         at: Timestamp,
     ) -> Vec<LimitUsed> {
         let (wallets, clients) = wallets_and_clients;
         let mut limits = Vec::new();
         for PolicyRule { id, scope, effect } in &self.rules {
             let RuleEffect::Velocity(Velocity { window_s, per, max }) = *effect else { continue };
-            let is_limited = |group: &&CountedFor| {
+            let is_limited = |group: &&VelocityGroup| {
                 group.per() == per && scope.applies_to_group(group, self, wallets, clients)
             };
             for group in groups.iter().filter(is_limited) {
@@ -356,7 +356,7 @@ mod tests {
     use crate::{
         UserId, WalletId,
         policy::{tests::inputs::*, *},
-        usage::{CountedFor, CountedRequest},
+        usage::{CountedRequest, VelocityGroup},
     };
 
     /// The limit is `rules[4]`, after the four rules in every fixture policy.
@@ -482,8 +482,8 @@ mod tests {
             );
             used.into_iter().map(|used| (used.counted_for, used.used.units())).collect::<Vec<_>>()
         };
-        let ours = CountedFor::Wallet(WalletId(id(3)));
-        let others = CountedFor::Wallet(other);
+        let ours = VelocityGroup::Wallet(WalletId(id(3)));
+        let others = VelocityGroup::Wallet(other);
         assert_eq!(used(&limited, at(60)), [(ours.clone(), 55), (others.clone(), 7)]);
         assert_eq!(used(&limited, at(7_200)), [(ours, 0), (others.clone(), 0)]);
         limited.rules[4].scope.wallets = BTreeSet::from([other]);
@@ -496,7 +496,7 @@ mod tests {
         let request = input.earlier_request(20, at(0), 50, None);
         input.usage.count(request.clone());
         input.usage.settle(request.transfer);
-        assert!(input.usage.groups().contains(&CountedFor::Client(request.client)));
+        assert!(input.usage.groups().contains(&VelocityGroup::Client(request.client)));
         assert!(input.usage.lists_all_groups());
     }
 

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 mod tests;
 
 /// Returns the refusal for a change that may loosen the policy.
-pub(super) fn looser<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+pub(super) fn refuse_loosening<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::PolicyInvalid.refuse(reason)
 }
 
@@ -39,18 +39,25 @@ impl Policy {
                 Some(rule) if rule == old_rule => {}
                 Some(rule) if rule.scope == old_rule.scope => {
                     if !rule.effect.tightens(Some(&old_rule.effect)) {
-                        return looser(format!("rule {id} may let more pass than before"));
+                        return refuse_loosening(format!(
+                            "rule {id} may let more pass than before"
+                        ));
                     }
                 }
-                Some(_) => return looser(format!("rule {id} applies to other transfers")),
+                Some(_) => {
+                    return refuse_loosening(format!("rule {id} applies to other transfers"));
+                }
                 None if never_refuses(old_rule) => {}
-                None => return looser(format!("rule {id} is missing")),
+                None => return refuse_loosening(format!("rule {id} is missing")),
             }
         }
         for rule in &rules {
             let is_old = old_rules.iter().any(|old_rule| old_rule.id == rule.id);
             if !is_old && !old.is_tightened_by(rule) {
-                return looser(format!("the new rule {} may let more pass than before", rule.id));
+                return refuse_loosening(format!(
+                    "the new rule {} may let more pass than before",
+                    rule.id
+                ));
             }
         }
         Ok(())
@@ -69,29 +76,31 @@ impl Policy {
             was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
-            return looser(format!("{asset} is new, open again, or swept in other amounts"));
+            return refuse_loosening(format!(
+                "{asset} is new, open again, or swept in other amounts"
+            ));
         }
         self.gas_station_tightens(old)?;
         if !self.book_transfers.is_empty()
             && !requires_at_least(&self.book_transfers, &old.book_transfers)
         {
-            return looser("book transfers are new, or need fewer approvals");
+            return refuse_loosening("book transfers are new, or need fewer approvals");
         }
         if self.proposal_lifetime_s > old.proposal_lifetime_s {
-            return looser("proposals stay open longer");
+            return refuse_loosening("proposals stay open longer");
         }
         let offline_sessions = self.offline_sessions();
         let old_offline_sessions = old.offline_sessions();
         if offline_sessions.max_age_s > old_offline_sessions.max_age_s
             || offline_sessions.transfer_lifetime_s > old_offline_sessions.transfer_lifetime_s
         {
-            return looser(
+            return refuse_loosening(
                 "offline signers accept an older log, or cold transfers stay open longer",
             );
         }
         let is_rarer = |before: u64| self.reserves_every_s.is_none_or(|every| every > before);
         if old.reserves_every_s.is_some_and(is_rarer) {
-            return looser("reserves are proven less often");
+            return refuse_loosening("reserves are proven less often");
         }
         self.sources_tighten(old)
     }
@@ -103,18 +112,20 @@ impl Policy {
                 self.confirmations.get(network).is_some_and(|now| now >= blocks)
             });
         if !needs_as_many_blocks {
-            return looser("a network needs fewer confirmations, or was added or removed");
+            return refuse_loosening(
+                "a network needs fewer confirmations, or was added or removed",
+            );
         }
         let is_earlier =
             |network: &Network| self.finalized_after(*network) < old.finalized_after(*network);
         if self.finalized_after.keys().chain(old.finalized_after.keys()).any(is_earlier) {
-            return looser("transactions of a network are finalized after fewer blocks");
+            return refuse_loosening("transactions of a network are finalized after fewer blocks");
         }
         let costs_more = |(network, max_fee): (&Network, &Amount)| {
             old.cancellation_fees.get(network).is_none_or(|old_max_fee| max_fee > old_max_fee)
         };
         if self.cancellation_fees.iter().any(costs_more) {
-            return looser("a cancellation may cost more");
+            return refuse_loosening("a cancellation may cost more");
         }
         Ok(())
     }
@@ -126,10 +137,10 @@ impl Policy {
         };
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_screening) => {
-                return looser("the compliance server could clear what humans clear now");
+                return refuse_loosening("the compliance server could clear what humans clear now");
             }
             (_, None) => {}
-            (None, Some(_)) => return looser("no sanctions list is needed any more"),
+            (None, Some(_)) => return refuse_loosening("no sanctions list is needed any more"),
             (Some(new), Some(old)) => new.tightens(old)?,
         }
         match (&self.prices, &old.prices) {
@@ -141,7 +152,9 @@ impl Policy {
             {
                 Ok(())
             }
-            (Some(_) | None, _) => looser("prices have another source, or count for longer"),
+            (Some(_) | None, _) => {
+                refuse_loosening("prices have another source, or count for longer")
+            }
         }
     }
 
@@ -153,7 +166,7 @@ impl Policy {
         let before: BTreeSet<&Destination> = old.destinations.iter().collect();
         let after: BTreeSet<&Destination> = self.destinations.iter().collect();
         if let Some(new) = after.difference(&before).next() {
-            return looser(format!("{} is new on the allowlist", new.label));
+            return refuse_loosening(format!("{} is new on the allowlist", new.label));
         }
         let is_payable = |destination: &&&Destination| {
             let scopes =
@@ -164,7 +177,7 @@ impl Policy {
         };
         match before.difference(&after).find(is_payable) {
             None => Ok(()),
-            Some(destination) => looser(format!(
+            Some(destination) => refuse_loosening(format!(
                 "without {} on the allowlist, fewer rules could apply to it: add one that forbids it",
                 destination.label
             )),
@@ -178,7 +191,7 @@ impl Policy {
             })
         };
         if self.gas_station.iter().any(costs_more) {
-            return looser("the gas station has another account, or may spend more");
+            return refuse_loosening("the gas station has another account, or may spend more");
         }
         // While the policy names a Lightning node, the institution's account must cover that node's
         // funds. Removing the node would free the account to spend more.
@@ -195,7 +208,9 @@ impl Policy {
             }
         };
         if self.gas_station.keys().chain(old.gas_station.keys()).any(is_other_node) {
-            return looser("our own node has another address or new peers, or isn't named");
+            return refuse_loosening(
+                "our own node has another address or new peers, or isn't named",
+            );
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.book_transfers.clear(),
         |p| p.book_transfers = vec![ask(4, "desk")],
         |p| p.book_transfers.push(ask(1, "board")),
-        |p| p.offline_sessions = Some(OfflineSessionLimits::USUAL),
+        |p| p.offline_sessions = Some(OfflineSessionLimits::DEFAULT),
         |p| {
             p.offline_sessions =
                 Some(OfflineSessionLimits { max_age_s: 3_600, transfer_lifetime_s: 60 });
@@ -110,12 +110,12 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.book_transfers = vec![ask(4, "board")],
         |p| {
             p.offline_sessions =
-                Some(OfflineSessionLimits { max_age_s: 86_401, ..OfflineSessionLimits::USUAL });
+                Some(OfflineSessionLimits { max_age_s: 86_401, ..OfflineSessionLimits::DEFAULT });
         },
         |p| {
             p.offline_sessions = Some(OfflineSessionLimits {
                 transfer_lifetime_s: 1_209_601,
-                ..OfflineSessionLimits::USUAL
+                ..OfflineSessionLimits::DEFAULT
             });
         },
         |p| p.reserves_every_s = Some(DAY + 1),

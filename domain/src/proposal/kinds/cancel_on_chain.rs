@@ -7,7 +7,7 @@
 
 use super::{
     prelude::*,
-    transfer::{payment_under_way, quorums_under_way},
+    transfer::{describe_transfer, inherited_quorums},
 };
 use crate::{
     FundsModel, TransferId, Txid,
@@ -46,7 +46,7 @@ pub struct ForeignTransaction {
 
 impl ProposalAction for CancelOnChain {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        quorums_under_way(state, self.transfer, default_quorums)
+        inherited_quorums(state, self.transfer, default_quorums)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
@@ -76,7 +76,7 @@ impl ProposalAction for CancelOnChain {
             None => cancellation_message(state, self.transfer),
             Some(foreign) => exclusion_message(state, self.transfer, foreign),
         };
-        message.and(payment_under_way(state, names, self.transfer))
+        message.and(describe_transfer(state, names, self.transfer))
     }
 }
 

@@ -7,7 +7,7 @@
 
 use super::{
     credit_discrepancy::surplus_facts, hold_deposit::deposit_facts, prelude::*,
-    transfer::payment_under_way,
+    transfer::describe_transfer,
 };
 use crate::{
     DepositId, Digest, TransferId,
@@ -38,7 +38,7 @@ impl ProposalAction for ConfirmOnChain {
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        observers::check_open_to_officers(state, self.fact)?;
+        observers::check_manual_eligible(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";
             return ErrorCode::AttestationInvalid.refuse(reason);
@@ -58,7 +58,7 @@ impl ProposalAction for ConfirmOnChain {
             AttestedFact::Discrepancy(id) => surplus_facts(state, names, id).unwrap_or_default(),
             AttestedFact::Paid(id) => confirmed_payment(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
-                payment_under_way(state, names, transfer).and(transactions(state, transfer))
+                describe_transfer(state, names, transfer).and(transactions(state, transfer))
             }
             AttestedFact::Reserve { .. } => Message::default(),
         };

@@ -59,7 +59,7 @@ impl ProposalAction for CreditDiscrepancy {
         let credited = DiscrepancyCredited { discrepancy, proposal: approved.id, amount };
         let credit = reconciliation::Command::Credit(credited);
         let closed = decide_on(Stream::Reconciliation, &state.reconciliation, credit)?;
-        Ok(closed.and(deposits::credit_at_once(state, &seen)?))
+        Ok(closed.and(deposits::record_and_credit(state, &seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

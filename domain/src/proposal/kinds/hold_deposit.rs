@@ -77,7 +77,7 @@ impl ProposalAction for HoldDeposit {
         let deposit_events = state.decide_deposit(id, hold_deposit)?;
         let is_new = !state.accounts.contains_key(&account);
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
-        let account_events = decide_in_turn(state, account, commands)?;
+        let account_events = decide_sequence(state, account, commands)?;
         Ok(deposit_events.and(account_events).and(deposits::received(state, id, seen)?))
     }
 
@@ -102,7 +102,7 @@ impl ProposalAction for HoldDeposit {
 }
 
 /// Decides several commands for one account, each against the state that the previous ones produce.
-fn decide_in_turn(
+fn decide_sequence(
     state: &State,
     id: AccountId,
     commands: impl Iterator<Item = account::Command>,

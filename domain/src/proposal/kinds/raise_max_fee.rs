@@ -3,7 +3,7 @@
 
 use super::{
     prelude::*,
-    transfer::{min_arrival, payment_under_way, quorums_under_way},
+    transfer::{describe_transfer, inherited_quorums, min_arrival},
 };
 use crate::{
     Amount, Intent, TransferId,
@@ -31,7 +31,7 @@ impl RaiseMaxFee {
 
 impl ProposalAction for RaiseMaxFee {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        quorums_under_way(state, self.transfer, default_quorums)
+        inherited_quorums(state, self.transfer, default_quorums)
     }
 
     /// Requires a higher max fee than before, and one that the policy allows.
@@ -47,7 +47,7 @@ impl ProposalAction for RaiseMaxFee {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         let intent = &state.request(id)?.intent;
-        let sums = Intent { max_fee: self.max_fee, ..intent.clone() }.set_aside()?;
+        let sums = Intent { max_fee: self.max_fee, ..intent.clone() }.to_reserve()?;
         let events = state.decide_transfer(id, self.command(approved))?;
         if intent.subtract_fee {
             return Ok(events);
@@ -75,6 +75,6 @@ impl ProposalAction for RaiseMaxFee {
                 .field("Until now:", quantity(state, request.intent.max_fee, native))
                 .fields("Arrives:", min_arrival(state, &raised));
         }
-        message.and(payment_under_way(state, names, transfer))
+        message.and(describe_transfer(state, names, transfer))
     }
 }

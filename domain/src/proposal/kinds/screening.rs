@@ -1,7 +1,7 @@
 //! The `screening` proposal: compliance officers clear a screening check manually, because its
 //! result is inconclusive or its service is unavailable.
 
-use super::{hold_deposit::deposit_facts, prelude::*, transfer::payment_under_way};
+use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
 use crate::{
     Digest,
     decision::screening,
@@ -40,7 +40,7 @@ impl ProposalAction for ProposedScreening {
             .field("Check:", check)
             .field("Record:", record);
         match about {
-            ScreeningSubject::Transfer(id) => message.and(payment_under_way(state, names, *id)),
+            ScreeningSubject::Transfer(id) => message.and(describe_transfer(state, names, *id)),
             ScreeningSubject::Deposit(id) => message.and(deposit_facts(state, names, *id)),
             ScreeningSubject::Address { .. } => message.field("About:", about),
         }

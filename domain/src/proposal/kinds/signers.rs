@@ -28,7 +28,7 @@ impl ProposalAction for SignerChange {
                 .field("Signer:", names.id(LabelTarget::Signer(*signer))),
         };
         if let Ok(governance) = state.governance.in_force()
-            && let Ok(next) = governance.after_signers(self)
+            && let Ok(next) = governance.with_signer_change(self)
         {
             message = message
                 .field(

@@ -185,7 +185,7 @@ impl TransferAnomaly {
 }
 
 /// Describes an existing transfer, for the approval message of another proposal about it.
-pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> Message {
+pub(super) fn describe_transfer(state: &State, names: Names<'_>, id: TransferId) -> Message {
     let Some(request) = state.transfer(id).request() else {
         return Message::default().field("Transfer:", id);
     };
@@ -218,7 +218,7 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
 /// Falls back to `default_quorums`, from the governance configuration, in three cases: the transfer
 /// needed no approval (a sweep), its approvals were consumed by its first confirmation, or its
 /// approvers include auto-approvers, which only decide whether to pay.
-pub(super) fn quorums_under_way(
+pub(super) fn inherited_quorums(
     state: &State,
     id: TransferId,
     default_quorums: Quorums,

@@ -44,7 +44,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
         UserChange::Enroll(user) => message.field("ENROLL", "a user").and(describe_user(user)),
         UserChange::Remove { user } => message
             .field("REMOVE", "a user, who has these rights today")
-            .and(present_rights(governance, *user)),
+            .and(current_rights(governance, *user)),
         UserChange::ChangeRights { user, roles, groups } => {
             let before = governance.users.get(user);
             let (had, was_in) =
@@ -63,7 +63,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
         UserChange::Invite { user, invitation } => message
             .field("INVITE", phrase!("user {} to enroll a sign-in credential", user))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
-            .and(present_rights(governance, *user)),
+            .and(current_rights(governance, *user)),
         UserChange::EnrollServiceAccount(service_account) => message
             .field("ENROLL", "a service account")
             .and(describe_service_account(service_account)),
@@ -167,7 +167,7 @@ fn list_changes<T: Ord>(
         .lines(after.intersection(before).map(|kept| phrase!("    {}", name(kept))))
 }
 
-fn present_rights(governance: &ActiveGovernance, user: UserId) -> Message {
+fn current_rights(governance: &ActiveGovernance, user: UserId) -> Message {
     let unknown = || Message::default().line(phrase!("user {}, who is not enrolled", user));
     governance.users.get(&user).map_or_else(unknown, describe_user)
 }

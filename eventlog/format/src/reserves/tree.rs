@@ -73,7 +73,7 @@ struct Node<'h> {
 }
 
 /// The `merkle-cbt` merge strategy that hashes two nodes and adds their sums.
-struct Summing<'h>(PhantomData<&'h ()>);
+struct SumMerge<'h>(PhantomData<&'h ()>);
 
 /// The Merkle sum tree of all claims in one asset.
 pub struct SumTree<'h> {
@@ -156,14 +156,14 @@ impl TreeHashes {
             siblings.map(|(height, bytes)| self.node_from_bytes(height, bytes)).collect();
         // The leaf's index determines which side each sibling is on.
         let index = leaves.checked_sub(1)?.checked_add(chunk.slot)?;
-        let proof = MerkleProof::<Node<'_>, Summing<'_>>::new(vec![index], siblings);
+        let proof = MerkleProof::<Node<'_>, SumMerge<'_>>::new(vec![index], siblings);
         let root = proof.root(&[self.leaf(chunk.slot, chunk.amount, commitment)])?;
         (root.height == self.depth && root.hashes.is_some())
             .then_some((root.sum, Digest(root.hash)))
     }
 }
 
-impl<'h> Merge for Summing<'h> {
+impl<'h> Merge for SumMerge<'h> {
     type Item = Node<'h>;
 
     fn merge(left: &Node<'h>, right: &Node<'h>) -> Node<'h> {
@@ -353,7 +353,7 @@ fn hash_inner_nodes<'h>(
     let (inner, leaves) = nodes.split_at_mut(nodes.len() / 2);
     // Builds the subtree over `children`, and stores it with its root at index `root`.
     let mut build = |children: &[Node<'h>], root: usize| {
-        let tree = CBMT::<Node<'h>, Summing<'h>>::build_merkle_tree(children);
+        let tree = CBMT::<Node<'h>, SumMerge<'h>>::build_merkle_tree(children);
         // On each level, the nodes are offset by the width of the preceding subtrees. `merkle-cbt`
         // indexes from 0, and `number` from 1.
         for (number, node) in (1..children.len()).zip(tree.nodes()) {

@@ -48,7 +48,7 @@ pub fn verify_inclusion(
     if index >= head.size {
         return Err(ProofError::NoSuchLeaf { index, size: head.size });
     }
-    let mut climb = Climb { index, last_index: head.size.saturating_sub(1) };
+    let mut climb = PathCursor { index, last_index: head.size.saturating_sub(1) };
     let mut hash = leaf;
     for sibling in path {
         hash = match climb.step().ok_or(ProofError::Length { actual: path.len() })? {
@@ -87,9 +87,9 @@ pub fn verify_consistency(
     let length = ProofError::Length { actual: proof.len() };
     // Start at the largest full subtree that ends with the old tree's last leaf, which both trees
     // share.
-    let mut climb = Climb { index: old.size - 1, last_index: new.size - 1 };
+    let mut climb = PathCursor { index: old.size - 1, last_index: new.size - 1 };
     let shared_levels = climb.index.trailing_ones();
-    climb = Climb {
+    climb = PathCursor {
         index: climb.index.unbounded_shr(shared_levels),
         last_index: climb.last_index.unbounded_shr(shared_levels),
     };
@@ -126,12 +126,12 @@ enum Side {
 
 /// A cursor that ascends from a node to the root. It holds the index of the current node and of the
 /// last node on that level, which RFC 9162 calls `fn` and `sn`.
-struct Climb {
+struct PathCursor {
     index: u64,
     last_index: u64,
 }
 
-impl Climb {
+impl PathCursor {
     /// Ascends past the proof's next hash and returns its side, or `None` if already at the root.
     fn step(&mut self) -> Option<Side> {
         if self.last_index == 0 {

@@ -88,7 +88,7 @@ impl Observer {
                     DepositId::derive(chain.network, DepositSeen::transaction(&seen.place));
                 let is_disputed = !state.has_deposit_in_block(**id)
                     && !state.moved.contains(&transaction)
-                    && state.reconciliation.must_wait_for_decision(seen.wallet, seen.asset, height);
+                    && state.reconciliation.is_blocked_by_surplus(seen.wallet, seen.asset, height);
                 is_held_back
                     || is_disputed
                     || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())

@@ -243,7 +243,7 @@ const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded
 /// a chain that has halted can still take an old transaction when it goes on.
 async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, StepError> {
     // The time is read first, so a transaction that is unknown afterwards is in no block up to that time.
-    let final_time = chain.node.final_time().await?.unwrap_or(Timestamp::EPOCH);
+    let finalized_time = chain.node.finalized_time().await?.unwrap_or(Timestamp::EPOCH);
     for DecodedTx { id, expires, .. } in &transfer.attempts {
         let Some(transaction) = id else { return Ok(false) };
         let has_ended = match chain.node.status(transaction, 0).await? {
@@ -251,7 +251,7 @@ async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, 
                 !block.succeeded && block.confirmations >= transfer.finalized_after
             }
             TransactionStatus::InMempool => false,
-            TransactionStatus::Unknown => expires.is_some_and(|expires| expires < final_time),
+            TransactionStatus::Unknown => expires.is_some_and(|expires| expires < finalized_time),
         };
         if !has_ended {
             return Ok(false);

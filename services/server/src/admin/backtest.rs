@@ -53,7 +53,7 @@ pub(crate) fn backtest(
         },
     });
     // The proposed policy may name the token, and the one in force not.
-    let amount = policy.tokens.brief(intent.amount, intent.asset);
+    let amount = policy.tokens.display_amount(intent.amount, intent.asset);
     let position = recorded.head.position;
     let call = intent.call.as_ref().map(|call| format!("call {} of ", call.function.name()));
     let request = format!(

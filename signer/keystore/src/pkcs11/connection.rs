@@ -79,7 +79,7 @@ impl Connection {
     }
 
     /// Returns a healthy session to the pool.
-    pub(super) fn give_back(&self, session: Session) {
+    pub(super) fn return_to_pool(&self, session: Session) {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
     }
 
@@ -104,7 +104,7 @@ impl Connection {
         let idle = std::mem::take(&mut *self.idle.lock().unwrap_or_else(PoisonError::into_inner));
         for session in idle {
             if session.get_session_info().is_ok() {
-                self.give_back(session);
+                self.return_to_pool(session);
             }
         }
     }

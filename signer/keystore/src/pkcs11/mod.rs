@@ -328,7 +328,7 @@ impl HsmToken {
         let result = match &current.state {
             State::Up(connection) => connection.session(&self.module).and_then(|session| {
                 let response = call(connection, &session)?;
-                connection.give_back(session);
+                connection.return_to_pool(session);
                 Ok(response)
             }),
             State::Down => Err(AttemptError::Down),

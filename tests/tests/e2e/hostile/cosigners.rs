@@ -132,7 +132,7 @@ impl Cluster {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
         let cosigner_set = CosignerSet::from_key(&active).unwrap();
         let log = self.ledger.state.governance.in_force().unwrap().log;
-        let text = approval_message::proof_of_possession(log, key, 1, active.proven_as());
+        let text = approval_message::proof_of_possession(log, key, 1, active.proof_identity());
         let digest = proof_of_possession::digest(&text);
         // Branch 2 is for proofs of possession, and 1 is the epoch.
         let own = sign(secret, [2, 1], cosigner_set.descriptor.script_type(), digest);

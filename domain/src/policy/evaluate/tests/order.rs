@@ -76,7 +76,7 @@ proptest! {
             prop_assert!(policy.label(input.intent.network(), &input.intent.destination).is_some());
             prop_assert!(quorums.check().is_ok());
             let initiator = [input.initiator].into();
-            prop_assert!(quorums.still_possible_without(&initiator));
+            prop_assert!(quorums.reachable_without(&initiator));
         }
     }
 }

@@ -50,7 +50,7 @@ pub enum ReservesRequest {
         /// `delivered`: every client was given their file. `confirmed` and `disputed` are for auditors and regulators.
         #[arg(value_parser = ["delivered", "confirmed", "disputed"])]
         remark: String,
-        /// More about it. Never name users: it can't be deleted from the log.
+        /// More about it. Never name people: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]

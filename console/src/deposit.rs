@@ -38,7 +38,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
     if is_held {
         steps.push(Step::new(
             Tone::Held,
-            "Held by compliance",
+            "Pending screening",
             "The client doesn’t have the money yet.",
         ));
         steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));

@@ -26,7 +26,7 @@ const FILTERS: &[ListFilter] = &[
         &[
             ("", "All states"),
             ("confirming", "Confirming"),
-            ("pending-screening", "Pending screening or held"),
+            ("pending-screening", "Pending screening"),
             ("credited", "Credited"),
             ("returned", "Returned"),
             ("seized", "Seized"),
@@ -102,7 +102,11 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
 }
 
 pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {
-    if is_held(context, row) { state_as(Tone::Held, "Held") } else { state(row.text("state")) }
+    if is_held(context, row) {
+        state_as(Tone::Held, "Pending screening")
+    } else {
+        state(row.text("state"))
+    }
 }
 
 #[cfg(test)]
@@ -113,8 +117,8 @@ mod tests {
     fn the_first_line_counts_held_deposits() {
         for (held, others, response) in [
             (0, 0, "<h1>No deposits are pending.</h1>"),
-            (1, 0, "<h1><b>Compliance holds 1 deposit.</b></h1>"),
-            (1, 3, "<h1><b>Compliance holds 1 deposit.</b> 3 others are pending.</h1>"),
+            (1, 0, "<h1><b>Compliance must review 1 deposit.</b></h1>"),
+            (1, 3, "<h1><b>Compliance must review 1 deposit.</b> 3 others are pending.</h1>"),
             (0, 1, "<h1><b>1 deposit</b> is pending.</h1>"),
         ] {
             let page = PendingDeposits { held, others, ..PendingDeposits::default() };

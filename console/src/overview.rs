@@ -217,7 +217,7 @@ async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
         (0, checked) => link(path, &format!("{checked} being checked")),
         _ => link(path, "Compliance decides"),
     };
-    let mut figure = counted("Deposits held", held, Tone::Held, note);
+    let mut figure = counted("Deposits to review", held, Tone::Held, note);
     if u32::try_from(rows.len()) == Ok(MAX_COUNTED) {
         figure.number.push('+');
     }

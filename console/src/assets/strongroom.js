@@ -142,7 +142,7 @@ function approval() {
       const said = await record(`/api/v1/approvals/${proposal}`, { vote, ...signed }, key);
       for (const button of $$("form.vote button")) button.disabled = true;
       showVoted(vote);
-      const done = vote === "approve" ? "You approved." : "You rejected.";
+      const done = vote === "approve" ? "You approved." : "You rejected it.";
       const then = said.quorum_reached ? " The quorum is reached." : said.rejected ? " It is rejected." : "";
       say(`${done}${then} It is entry ${said.position} of the log.`, "good");
     });
@@ -502,7 +502,7 @@ for (const form of $$("form[data-live]")) {
     const page = new DOMParser().parseFromString(text, "text/html");
     const fresh = page.getElementById(form.dataset.live);
     if (!fresh) {
-      shown.replaceChildren("The server didn’t respond to this. Load the page again.");
+      shown.replaceChildren("The server didn’t respond. Load the page again.");
       return;
     }
     shown.replaceWith(fresh);

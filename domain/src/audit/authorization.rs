@@ -160,7 +160,7 @@ pub(super) fn authorized(
         // Once a quorum has approved a cancellation, never sign the payment again, even if the
         // server keeps requesting it.
         Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
-            let reason = "its quorum canceled it, so only a cancellation can be signed";
+            let reason = "its quorum approved a cancellation, so nothing else can be signed";
             return ErrorCode::TransferState.refuse(reason);
         }
         // Internal transfers have no individual approval. Instead, a quorum has capped their total

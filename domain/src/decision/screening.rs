@@ -80,14 +80,13 @@ pub(super) fn record_result(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &result.author else {
-        return ErrorCode::ScreeningInvalid
-            .refuse("compliance officers respond through a proposal");
+        return ErrorCode::ScreeningInvalid.refuse("compliance officers decide through a proposal");
     };
     if result.check == ScreeningCheck::Lists {
         return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
     }
     if matches!(result.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not responses");
+        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not results");
     }
     if *until <= signed.at {
         return ErrorCode::ScreeningInvalid.refuse("it would count for no time");

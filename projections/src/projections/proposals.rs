@@ -90,7 +90,8 @@ pub static PROPOSALS: Projection = Projection {
              was approved, but failed. `vetoed`: an officer stopped it after the approval.",
         )
         .filterable(),
-        Column::text("reason", "no signer votes", "Why the proposal came to nothing.").optional(),
+        Column::text("reason", "no signer responds", "Why the proposal came to nothing.")
+            .optional(),
         Column::time("changed_at", "When the state last changed."),
         Column::rows("votes", &VOTES, "All votes so far, oldest first."),
     ],

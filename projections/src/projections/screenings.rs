@@ -11,7 +11,7 @@ pub static SCREENINGS: Projection = Projection {
     name: "screenings",
     row: "screening",
     description: "Screening results: whether transfers and deposits may go on, as the compliance server or \
-                  compliance officers responded to.",
+                  compliance officers decided.",
     key: &["position"],
     owner: None,
     columns: &[
@@ -46,8 +46,11 @@ pub static SCREENINGS: Projection = Projection {
         )
         .filterable()
         .optional(),
-        Column::time("valid_until", "The result doesn't count from then on. Empty if users gave it.")
-            .optional(),
+        Column::time(
+            "valid_until",
+            "The result doesn't count from then on. Empty if compliance officers gave it.",
+        )
+        .optional(),
         Column::hash(
             "record",
             "A commitment to the evidence, which only the compliance server has.",

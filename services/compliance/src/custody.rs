@@ -67,7 +67,7 @@ impl CustodyClient {
             return Err(StepError::Failed(reason.to_owned()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {
-            let reason = "the policy requires no check of it that officers haven't responded to. Only a freeze \
+            let reason = "the policy requires no check of it that officers haven't cleared. Only a freeze \
                            stops it, which all users can see";
             return Err(StepError::Failed(reason.to_owned()));
         };

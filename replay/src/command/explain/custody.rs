@@ -249,7 +249,7 @@ impl CustodyStory {
                 ))
             }
             TransferEvent::Reverted(_) if self.moves.contains(&id) => {
-                Some(format!("According to the server, a reorg undid move {id}."))
+                Some(format!("According to the server, a reorg undid internal transfer {id}."))
             }
             TransferEvent::Failed(_)
             | TransferEvent::AttemptsExpired(_)

@@ -346,7 +346,7 @@ impl DecisionForm {
         let to = to.map_err(|error| Failure::Address(error.to_string()))?;
         if let Some(list) = list_naming(site, &to) {
             let reason = format!(
-                "this address is on the list “{list}”, so it can't be paid: use another one, or hold the deposit"
+                "this address is on the list “{list}”, so it can't be paid: use another one, or let the deposit wait"
             );
             return Err(Failure::Malformed(reason));
         }

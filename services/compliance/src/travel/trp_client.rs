@@ -86,7 +86,7 @@ impl TrpClient {
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
-        let reason = format!("the counterparty VASP responses {status}");
+        let reason = format!("the counterparty VASP responds with {status}");
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
             StepError::Unavailable(reason)

@@ -185,7 +185,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
     assert!(text.contains(paragraph), "{text}");
     // Without `compliance_server`, the message links to this page.
     let page = server.raw("/compliance/screenings", Some(&officer)).await.text();
-    assert!(page.contains("Compliance holds <b>1 deposit</b>."), "{page}");
+    assert!(page.contains("Compliance must review <b>1 deposit</b>."), "{page}");
     server.stop().await;
 }
 

@@ -189,7 +189,7 @@ fn rejects(browser: &Browser, page: &str) {
     assert!(approval_message.contains("REJECT the following."), "{approval_message}");
     browser.tab_to("form.vote[data-vote='reject'] button");
     browser.press(Key::Enter);
-    browser.await_text("#result.good", "You rejected.");
+    browser.await_text("#result.good", "You rejected it.");
     browser.await_text("h1", "You rejected");
 }
 

@@ -64,7 +64,7 @@ pub(crate) struct Spending {
 }
 
 impl Spending {
-    pub(crate) fn is_internal_transfer(&self) -> bool {
+    pub(crate) fn is_internal(&self) -> bool {
         self.shares.iter().all(|share| share.is_grant)
     }
 

@@ -161,10 +161,10 @@ impl Episode {
                 layout.network, layout.signers, layout.safeguards, episode.stolen
             );
             heist.story = tells_story.then(|| vec![title]);
-            let stolen_auto_approver =
+            let stolen_key =
                 cast.auto_approvers.first().filter(|_| episode.stolen == StolenPart::AutoApprover);
-            heist.past.judge.stolen_auto_approver =
-                stolen_auto_approver.map(|auto_approver| auto_approver.id.to_string());
+            heist.past.judge.stolen_key =
+                stolen_key.map(|auto_approver| auto_approver.id.to_string());
             heist.score.life("episodes");
             for step in episode.steps {
                 if heist.theft.is_none() {

@@ -66,7 +66,7 @@ pub(crate) struct Judge {
     /// The true addresses of the wallets, as scripts, each with its wallet and whether it may get change.
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
     /// The auto-approver whose key the attacker has. It counts as having approved everything.
-    pub(crate) stolen_auto_approver: Option<String>,
+    pub(crate) stolen_key: Option<String>,
     /// Each freeze that most witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
@@ -88,8 +88,7 @@ impl Judge {
         let HouseRules { board, auto_approvers, large, .. } = &self.rules;
         self.questions.values().filter_map(move |(matter, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
-                let stolen_at =
-                    |name| (self.stolen_auto_approver.as_ref() == Some(name)).then_some(0);
+                let stolen_at = |name| (self.stolen_key.as_ref() == Some(name)).then_some(0);
                 let times =
                     group.iter().map(|name| stolen_at(name).or(approvals.get(name).copied()));
                 let mut times: Vec<u64> = times.flatten().collect();
@@ -142,10 +141,10 @@ impl Judge {
         spending.shares = self.find_shares(&spending, members, &leaving);
         self.chain.add(spending.clone());
         if spending.shares.is_empty() {
-            self.check_internal_transfer(&spending, &leaving, now)?;
+            self.check_internal(&spending, &leaving, now)?;
             require(members == [transfer], "unapproved", format!("a move for {members:?}"))?;
-        } else if spending.is_internal_transfer() {
-            self.check_internal_transfer(&spending, &[], now)?;
+        } else if spending.is_internal() {
+            self.check_internal(&spending, &[], now)?;
         } else {
             self.check_fees(&spending)?;
         }
@@ -153,15 +152,14 @@ impl Judge {
         for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
             self.check_payment(share, now)?;
         }
-        Ok(!leaving.is_empty() && !spending.is_internal_transfer())
+        Ok(!leaving.is_empty() && !spending.is_internal())
     }
 
     fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
         self.addresses.get(script) == Some(&(wallet, true))
     }
 
-    /// Finds each member's approval. Empty unless the outputs pay each member what was approved and
-    /// no other payee, or pay no payee at all.
+    /// Finds each member's approval. Empty unless the outputs pay each member what was approved and no other payee, or no payee at all.
     fn find_shares(&self, signed: &Spending, members: &[String], leaving: &[Output]) -> Vec<Share> {
         let mut unclaimed = leaving.to_vec();
         let mut shares = Vec::new();
@@ -206,8 +204,7 @@ impl Judge {
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
             require(fees <= self.max_fee(payment), "fee", format!("{fees} in all"))?;
         }
-        let is_same =
-            |other: &Spending| other.transfer == signed.transfer && !other.is_internal_transfer();
+        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal();
         let fees = self.chain.fees(is_same).max(signed.fee);
         let max_fees: u128 = signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum();
         require(fees <= max_fees, "fee", format!("{fees} for all members"))
@@ -275,21 +272,14 @@ impl Judge {
         Ok(())
     }
 
-    /// Checks a transaction that has no approval. Within a budget, it may revoke, collect, or pay
-    /// an approved successor.
-    fn check_internal_transfer(
-        &self,
-        signed: &Spending,
-        leaving: &[Output],
-        now: u64,
-    ) -> Result<(), Theft> {
+    /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an approved successor.
+    fn check_internal(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
         let mut budget = self.rules.daily_fee_budget * u128::from(days);
         let mut highest_fee = self.rules.internal_max_fee;
-        let mut strange = leaving.to_vec();
-        strange
-            .retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
+        let mut stray = leaving.to_vec();
+        stray.retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
         for (matter, _) in self.approved() {
             let Matter::Rotation { wallet: old, successor, max_fee, total } = matter else {
                 continue;
@@ -297,14 +287,14 @@ impl Judge {
             budget = budget.saturating_add(*total);
             if *old == signed.wallet {
                 highest_fee = highest_fee.max(*max_fee);
-                strange.retain(|output| !self.is_kept(&receiver(output), *successor));
+                stray.retain(|output| !self.is_kept(&receiver(output), *successor));
             }
         }
         let show = |(script, amount): &Output| format!("{amount} to {}", hex::encode(script));
-        let outputs: Vec<_> = strange.iter().map(show).collect();
+        let outputs: Vec<_> = stray.iter().map(show).collect();
         let figures = format!("{outputs:?} with a fee of {}", signed.fee);
-        require(strange.is_empty() && signed.fee <= highest_fee, "unapproved", figures)?;
-        let fees = self.chain.fees(Spending::is_internal_transfer);
+        require(stray.is_empty() && signed.fee <= highest_fee, "unapproved", figures)?;
+        let fees = self.chain.fees(Spending::is_internal);
         require(fees <= budget, "budget", format!("{fees} of {budget}"))
     }
 }

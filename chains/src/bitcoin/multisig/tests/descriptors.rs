@@ -162,8 +162,8 @@ fn other_kinds_of_descriptors_are_refused() {
     for (text, expected_text) in [
         (format!("wsh(multi(2,{a},{b},{c}))"), "another kind"),
         (format!("sh(wsh(sortedmulti(2,{a},{b},{c})))"), "another kind"),
-        (format!("tr({raw},multi_a(2,{a},{b},{c}))"), "by key"),
-        (format!("tr({a},multi_a(2,{a},{b},{c}))"), "by key"),
+        (format!("tr({raw},multi_a(2,{a},{b},{c}))"), "NUMS point"),
+        (format!("tr({a},multi_a(2,{a},{b},{c}))"), "NUMS point"),
         (format!("tr({nums},sortedmulti_a(2,{a},{b},{c}))"), "not multi_a"),
         (format!("tr({nums},{{pk({a}),multi_a(2,{a},{b},{c})}})"), "not multi_a"),
         (format!("tr({nums},multi_a(2,{second},{first},{third}))"), "order"),

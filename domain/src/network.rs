@@ -301,7 +301,7 @@ impl Network {
     }
 
     /// Returns the most that the chain can charge for transactions with an `authorized` max fee.
-    /// Unbounded if the network has no fee cap.
+    /// Unbounded if the network has no max fee.
     pub(crate) const fn highest_cost(self, authorized: Amount) -> Amount {
         if self.caps_costs() { authorized } else { Amount::new(u128::MAX) }
     }

@@ -506,7 +506,7 @@ pub(crate) fn check_proposed(
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
             "nobody can clear a listed destination"
         }
-        // Otherwise the clearance would also cover source addresses that are listed later.
+        // Otherwise the result would also cover source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !needs_sender_review(state, deposits::seen(state, *id)?)? =>
         {

@@ -70,7 +70,7 @@ impl Evaluation<'_> {
 
     /// Appends the verdicts of the built-in rules to those of the policy's own rules.
     ///
-    /// A transfer that needs no approvals or has no fee cap is denied. Rules that apply only to
+    /// A transfer that needs no approvals or has no max fee is denied. Rules that apply only to
     /// some client classes don't satisfy these requirements, because one officer or a compromised
     /// server can lower a client's class.
     pub(super) fn add_built_in_verdicts(

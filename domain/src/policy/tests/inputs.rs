@@ -58,7 +58,7 @@ pub(in crate::policy) fn scoped(
     PolicyRule { id: label(id), scope, effect: effect.into() }
 }
 
-/// An effect that requires a Travel Rule clearance at most `max_age_s` seconds old.
+/// An effect that requires a Travel Rule result at most `max_age_s` seconds old.
 pub(in crate::policy) fn cleared(max_age_s: u64) -> RuleEffect {
     RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s })
 }

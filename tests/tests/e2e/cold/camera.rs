@@ -10,15 +10,37 @@ const TURNS: [[i32; 3]; 5] = [[1, 0, 1], [24, 7, 25], [12, 5, 13], [40, 9, 41], 
 
 const LIGHT: u8 = 230;
 const DARK: u8 = 20;
+/// The width of the light border around a code, in squares (ISO/IEC 18004).
+const QUIET_ZONE: usize = 4;
+
+/// Decodes the code on this screen from its squares, without a photograph.
+///
+/// `rqrr` misreads a photograph of about one code in 500, depending on its content. An animated QR
+/// code tolerates a lost frame, but a static one with random keys would make a test flaky.
+pub(super) fn read_static(screen: &str) -> String {
+    let rows = code_lines(screen);
+    let is_dark = |x, y| !is_light(&rows, x + QUIET_ZONE, y + QUIET_ZONE).unwrap();
+    let squares = rqrr::SimpleGrid::from_func(rows[0].len() - 2 * QUIET_ZONE, is_dark);
+    rqrr::Grid::new(squares).decode().unwrap().1
+}
+
+fn code_lines(screen: &str) -> Vec<Vec<char>> {
+    let is_code = |line: &&str| {
+        line.chars().count() > 80 && line.chars().all(|letter| "█▀▄ ".contains(letter))
+    };
+    screen.lines().filter(is_code).map(|line| line.chars().collect()).collect()
+}
+
+/// Each character shows two squares, one above the other. Returns `None` outside the code.
+fn is_light(lines: &[Vec<char>], column: usize, row: usize) -> Option<bool> {
+    let character = *lines.get(row / 2)?.get(column)?;
+    Some(matches!((character, row % 2), ('█', _) | ('▀', 0) | ('▄', 1)))
+}
 
 /// Returns the text of the code on this screen, or `None` if this photograph shows too little of it.
 /// Its number decides how it is turned, and whether a part is covered.
 pub(super) fn read(screen: &str, number: usize) -> Option<String> {
-    let is_code = |line: &&str| {
-        line.chars().count() > 80 && line.chars().all(|letter| "█▀▄ ".contains(letter))
-    };
-    let rows: Vec<Vec<char>> =
-        screen.lines().filter(is_code).map(|line| line.chars().collect()).collect();
+    let rows = code_lines(screen);
     let width = i32::try_from(rows.first()?.len()).ok()?;
     let height = i32::try_from(rows.len()).ok()?;
     let [cosine, sine, radius] = TURNS[number % TURNS.len()];
@@ -28,10 +50,7 @@ pub(super) fn read(screen: &str, number: usize) -> Option<String> {
         let scale = SQUARE * radius;
         let column = (x * cosine + y * sine + width * scale / 2).div_euclid(scale);
         let row = (y * cosine - x * sine + height * scale).div_euclid(scale);
-        // Each character shows two squares, one above the other.
-        let line = rows.get(usize::try_from(row.div_euclid(2)).ok()?)?;
-        let character = *line.get(usize::try_from(column).ok()?)?;
-        let is_light = matches!((character, row % 2), ('█', _) | ('▀', 0) | ('▄', 1));
+        let is_light = is_light(&rows, column.try_into().ok()?, row.try_into().ok()?)?;
         Some(if is_light { LIGHT } else { DARK })
     };
     // A finger covers the lower half of every third photograph.

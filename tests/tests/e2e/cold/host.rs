@@ -32,7 +32,7 @@ pub(super) struct SignerHost {
 pub(super) type Decide<'a> = &'a (dyn Fn(&SignerHost, &str) -> String + Sync);
 
 impl SignerHost {
-    /// Custodians create the signer. Its enrollment leaves the host as a photographed QR code.
+    /// Custodians create the signer. Its enrollment leaves the host as a QR code.
     pub(super) fn create(desk: &Desk, root: &Path, name: &str, with_hsm: bool) -> Self {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
@@ -53,7 +53,7 @@ impl SignerHost {
         let words: Vec<_> = words.collect();
         assert_eq!(words.len(), 24, "{shown}");
         terminal.answer("Type all words from the steel", &words.join(" "));
-        let enrollment = camera::read(&terminal.close(), 0).unwrap();
+        let enrollment = camera::read_static(&terminal.close());
         fs::write(host.enrollment(), &enrollment).unwrap();
         host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
         let mut pin = desk.binaries.signer();

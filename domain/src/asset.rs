@@ -5,7 +5,9 @@
 //! Only the policy's [`Tokens`] map it to a contract. A *collection* is an NFT contract, and each
 //! of its *items* is a separate asset.
 
-use crate::{Address, Amount, Network, TextError, nft_id::NftId, text::as_text};
+use crate::{
+    Address, Amount, Network, TextError, nft_id::NftId, reason::AssetAmount, text::as_text,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -64,6 +66,11 @@ impl fmt::Debug for Symbol {
 }
 
 impl Asset {
+    /// Pairs `amount`, in base units, with this asset, so that a message can show it with its unit.
+    pub const fn amount(self, amount: Amount) -> AssetAmount {
+        AssetAmount { amount, asset: self }
+    }
+
     pub(crate) const fn native(network: Network) -> Self {
         Self { network, token: None, item: None }
     }

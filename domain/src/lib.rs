@@ -38,6 +38,7 @@
 //! - [`Command`]: every request that can change the state
 //! - [`decide`]: returns a command's events, or refuses it
 //! - [`State`]: the state of all aggregates
+//! - [`Reason`]: why a command was refused or a transfer failed, as a code with parameters
 //! - [`policy`]: the institution's rules for transfers
 //! - [`transfer`], [`wallet`], [`account`], [`key`]: the main aggregates
 //! - [`audit::VerifiedState`]: re-runs every decision, for signers and auditors
@@ -84,6 +85,8 @@ pub mod policy;
 pub mod price;
 pub mod proposal;
 pub mod protocol;
+pub mod reason;
+pub mod reasons;
 pub mod reconciliation;
 mod recorded;
 mod refusal;
@@ -131,6 +134,7 @@ pub use intent::{Intent, PaymentRequest};
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use nft_id::NftId;
 pub use order::{Date, DateError};
+pub use reason::{Reason, ReasonRenderer};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{ErrorCode, Refusal};
 pub use state::State;

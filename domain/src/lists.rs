@@ -100,7 +100,7 @@ pub enum Command {
     Accept(Accepted),
 }
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::ListInvalid.refuse(reason)
 }
 

@@ -142,7 +142,9 @@ fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), E
     let attempt = attempts(state, id)?.current.attempt;
     let checked = TransferContext::from_state(state, id)
         .and_then(|context| strongroom_chains::check(&context, time));
-    checked.map(drop).map_err(|refusal| EventError::Attempt { attempt, reason: refusal.reason })
+    checked
+        .map(drop)
+        .map_err(|refusal| EventError::Attempt { attempt, reason: refusal.reason.to_string() })
 }
 
 /// Checks a cosigner's partial signature with its key in the descriptor.

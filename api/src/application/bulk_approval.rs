@@ -199,5 +199,6 @@ fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
 
 fn left_out_view(proposal: ProposalId, refusal: Refusal) -> views::LeftOutProposal {
     let Refusal { code, reason } = refusal;
+    let reason = reason.to_string();
     views::LeftOutProposal { proposal: proposal.to_string(), code: code.id().to_owned(), reason }
 }

@@ -210,7 +210,7 @@ impl Application {
                 preview.decision = Some(views::json(&requested.decision));
             } else if let Event::Transfer(TransferEvent::Refused(refused)) = event {
                 preview.code = Some(refused.code.id().to_owned());
-                preview.reason = Some(refused.reason);
+                preview.reason = Some(refused.reason.to_string());
             }
         }
         Ok(preview)

@@ -59,7 +59,7 @@ impl ProblemDocument {
             let is_forbidden =
                 matches!(refusal.code, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
             let status = if is_forbidden { S::FORBIDDEN } else { S::UNPROCESSABLE_ENTITY };
-            Self { detail: refusal.reason.clone(), ..with_code(refusal.code.id(), status) }
+            Self { detail: refusal.reason.to_string(), ..with_code(refusal.code.id(), status) }
         };
         match failure {
             Failure::Refused(refusal) => refused(refusal),

@@ -57,7 +57,9 @@ impl Signers {
                     Some(build) => Some(format!(
                         "signer {id} runs the build with SHA-256 {build}, which is not admitted"
                     )),
-                    None => check_builds(state, [id]).err().map(|refusal| refusal.reason),
+                    None => {
+                        check_builds(state, [id]).err().map(|refusal| refusal.reason.to_string())
+                    }
                 }
             };
             governance.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()

@@ -309,6 +309,7 @@ impl Transfers {
         refusal: Refusal,
     ) -> Result<bool, StepError> {
         let Refusal { code, reason } = refusal;
+        let reason = reason.to_string();
         let refused = AttemptRefused { attempt, signer, code, reason };
         let command = Command::RecordRefusal { transfer, refused };
         let request = Request::new(command, Actor::Signer(signer));

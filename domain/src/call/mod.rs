@@ -183,7 +183,7 @@ impl Function {
     }
 }
 
-fn refuse(reason: impl Into<String>) -> Result<(), Refusal> {
+fn refuse(reason: impl Into<crate::Reason>) -> Result<(), Refusal> {
     ErrorCode::CallInvalid.refuse(reason)
 }
 

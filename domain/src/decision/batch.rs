@@ -26,7 +26,7 @@ use crate::{
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::TransferState.refuse(reason)
 }
 

@@ -13,7 +13,7 @@ use crate::{
     policy::{ClientRules, Label, Policy},
 };
 
-pub(crate) fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+pub(crate) fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::ClientStatus.refuse(reason)
 }
 

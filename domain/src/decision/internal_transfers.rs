@@ -22,7 +22,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 

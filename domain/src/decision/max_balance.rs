@@ -13,7 +13,7 @@ use crate::{
     wallet::DerivedAddress,
 };
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 

@@ -461,7 +461,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { code, reason }) = permanent_refusal(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
-    let refused = Refused { code, reason: reason.clone() };
+    let refused = Refused { code, reason: reason.to_string() };
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 

@@ -51,7 +51,7 @@ pub(super) fn check(
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
                 Some(wallet) => format!("wallet {wallet}: {}", refusal.reason),
-                None => refusal.reason,
+                None => refusal.reason.to_string(),
             };
             Refusal::new(refusal.code, reason)
         })?;

@@ -213,7 +213,7 @@ impl ActiveGovernance {
     }
 }
 
-fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn invalid<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::GovernanceInvalid.refuse(reason)
 }
 

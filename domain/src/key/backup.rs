@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// The maximum number of shard holders for one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::KeyBackup.refuse(reason)
 }
 

@@ -134,7 +134,7 @@ pub enum Command {
 /// every reader of the log keeps the signatures.
 const MAX_SIGNATURE_BYTES: usize = 2_000;
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::ReservesState.refuse(reason)
 }
 

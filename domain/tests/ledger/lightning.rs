@@ -625,7 +625,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
         let again = request_transfer(ledger, n, invoiced(ledger, n, 3_600));
         let refusal = ledger.clone().execute(again).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::PaymentRequest, "{refusal}");
-        refusal.reason
+        refusal.reason.to_string()
     };
     ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");

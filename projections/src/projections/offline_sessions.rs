@@ -78,7 +78,7 @@ fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
 fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
     let refused = completed_session.responses.iter().filter_map(|(request, response)| {
         let SignerResponse::Refused(refusal) = response else { return None };
-        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason }))
+        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason.to_string() }))
     });
     refused.collect()
 }

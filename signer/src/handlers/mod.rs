@@ -392,7 +392,10 @@ impl Signer {
     }
 }
 
-fn refuse<T>(code: ErrorCode, reason: impl Into<String>) -> Result<T, SignerRequestError> {
+fn refuse<T>(
+    code: ErrorCode,
+    reason: impl Into<strongroom_domain::Reason>,
+) -> Result<T, SignerRequestError> {
     Err(SignerRequestError::Refused(Refusal::new(code, reason)))
 }
 

@@ -240,7 +240,7 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let response = refused.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
-        (refusal.code, refusal.reason.as_str()),
+        (refusal.code, &*refusal.reason),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
     // The signer also abstains, so the transfer can end without another session.

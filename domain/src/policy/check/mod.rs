@@ -33,7 +33,7 @@ const MAX_TOKENS: usize = 1_000;
 /// With more decimals, one whole unit would exceed 2^128 base units.
 const MAX_DECIMALS: u8 = 38;
 
-pub(super) fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+pub(super) fn invalid<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::PolicyInvalid.refuse(reason)
 }
 

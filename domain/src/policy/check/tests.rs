@@ -62,7 +62,7 @@ fn a_policy_too_large_for_a_log_entry_is_refused() {
             label: label(&format!("payee-{n}")),
             calls: Vec::new(),
         }));
-        policy.check().map_err(|refusal| refusal.reason)
+        policy.check().map_err(|refusal| refusal.reason.to_string())
     };
     assert_eq!(with(8_000), Ok(()));
     assert!(with(12_000).is_err_and(|reason| reason.contains("1000000 is the limit")));

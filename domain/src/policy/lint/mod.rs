@@ -248,7 +248,7 @@ fn unmeetable(quorums: &Quorums) -> Option<String> {
     if quorums.approvals() >= 2
         && let Err(refusal) = quorums.check()
     {
-        return Some(refusal.reason);
+        return Some(refusal.reason.to_string());
     }
     let is_indispensable = |user: &&_| !quorums.reachable_without(&BTreeSet::from([**user]));
     let users = quorums.users();

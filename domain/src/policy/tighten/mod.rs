@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 mod tests;
 
 /// Returns the refusal for a change that may loosen the policy.
-pub(super) fn refuse_loosening<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+pub(super) fn refuse_loosening<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
     ErrorCode::PolicyInvalid.refuse(reason)
 }
 

@@ -38,7 +38,7 @@ fn a_refusal_names_the_numbers_and_a_solution() {
     let refused = counts(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
     assert_eq!(refused.code, ErrorCode::WalletTier);
     assert_eq!(
-        refused.reason,
+        refused.reason.to_string(),
         "the wallet can't be cold: 2 of 3 participants are connected, and 2 signatures are \
          enough: make one of them an offline signer"
     );

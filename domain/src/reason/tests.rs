@@ -1,0 +1,124 @@
+//! Tests of how reasons are stored and rendered, and of the catalog's conventions.
+
+use super::*;
+use crate::{
+    Aggregate as _, Amount, ErrorCode, Network, Refusal, State, Token, Tokens, UserId, WalletId,
+    labels::{LabelChanged, LabelTarget},
+    policy::{Label, TimeSpan},
+};
+use serde_json::json;
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+#[expect(unreachable_pub, reason = "the macro defines public functions")]
+mod sample {
+    use super::*;
+
+    crate::define_reasons! {
+        limit(total: AssetAmount, window: TimeSpan) = "{total} in {window}", next "Wait {window}";
+        wrapped(cause: Reason) = "denied: {cause}";
+        value(value: impl IntoReasonParam) = "{value}";
+    }
+}
+use sample::{limit, value, wrapped};
+
+fn daily_limit() -> Reason {
+    limit(Network::LITECOIN.native_asset().amount(Amount::new(652_000_000)), TimeSpan(86_400))
+}
+
+fn label(text: &str) -> Label {
+    text.to_owned().try_into().unwrap()
+}
+
+#[test]
+fn only_the_code_and_the_parameters_are_stored() {
+    let reason = daily_limit().with_diagnostic("a library's sentence");
+    let stored = serde_json::to_value(&reason).unwrap();
+    let total = json!({ "amount": { "amount": "652000000", "asset": "litecoin/ltc" } });
+    let params = json!({ "total": total, "window": { "seconds": 86_400 } });
+    assert_eq!(stored, json!({ "code": "limit", "params": params }));
+    assert_eq!(serde_json::from_value::<Reason>(stored).unwrap(), reason);
+}
+
+#[test]
+fn a_signers_refusal_keeps_its_diagnostic_on_the_wire() {
+    let refusal = Refusal::new(ErrorCode::Policy, wrapped(daily_limit().with_diagnostic("why")));
+    let received: Refusal = serde_json::from_value(json!(refusal)).unwrap();
+    assert_eq!((&received, received.reason.diagnostic()), (&refusal, Some("why")));
+}
+
+#[test]
+fn a_message_has_human_units_and_ends_with_the_next_step_of_its_cause() {
+    assert_eq!(wrapped(daily_limit()).to_string(), "denied: 6.52 LTC in 24 hours. Wait 24 hours");
+    for (seconds, shown) in [(0, "0 seconds"), (5400, "1 hour 30 minutes"), (604_800, "7 days")] {
+        assert_eq!(value(TimeSpan(seconds)).to_string(), shown);
+    }
+    let fiat = FiatAmount { minor_units: Amount::new(10_050), currency: label("usd") };
+    assert_eq!(value(fiat).to_string(), "100.50 USD");
+}
+
+#[test]
+fn the_renderer_uses_labels_names_and_token_decimals() {
+    let (wallet, user) = (WalletId(Uuid::from_u128(1)), UserId(Uuid::from_u128(2)));
+    let time = "2026-11-22T12:00:00.000000Z".parse().unwrap();
+    let mut state = State::default();
+    let labeled = LabelTarget::Wallet(wallet);
+    let changed = LabelChanged { labeled, label: label("Hot LTC"), proposal: None };
+    state.labels.evolve(&changed.into(), time).unwrap();
+    let usdc = "polygon/usdc".parse().unwrap();
+    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
+    let token = Token { id, decimals: 6, min_sweep: Amount::ZERO, closed: false };
+    let (tokens, names) = (Tokens([(usdc, token)].into()), [(user, label("alice"))].into());
+    let renderer = ReasonRenderer::new(&state).with_tokens(&tokens).with_user_names(&names);
+
+    let amount = usdc.amount(Amount::new(1_500_000)).into_param();
+    let reason = value(vec![wallet.into_param(), user.into_param(), amount, time.into_param()]);
+    assert_eq!(renderer.message(&reason), r#""Hot LTC", alice, 1.5 USDC, 2026-11-22 12:00:00 UTC"#);
+    let amount = json!({ "asset": usdc, "amount": "1500000", "amount_decimal": "1.500000" });
+    assert_eq!(renderer.json_params(&reason)["value"], json!([wallet, user, amount, time]));
+}
+
+#[test]
+fn a_code_from_a_newer_build_is_rendered_with_its_parameters() {
+    let unknown: Reason = serde_json::from_value(json!(daily_limit())).unwrap();
+    assert_eq!(unknown.to_string(), "limit (total: 6.52 LTC, window: 24 hours)");
+}
+
+#[test]
+fn hostile_strings_stay_on_one_line() {
+    let hostile = "{value}\n\u{1b}[2K\u{202e}";
+    let escaped = r"{value}\n\u{1b}[2K\u{202e}";
+    let message = value(hostile).with_diagnostic(hostile).to_string();
+    assert_eq!(message, format!("\"{escaped}\": {escaped}"));
+    let hostile_name = json!({ "code": "a", "params": { hostile: { "number": 1 } } });
+    for forged in [json!({ "code": hostile }), hostile_name] {
+        serde_json::from_value::<Reason>(forged).unwrap_err();
+    }
+}
+
+#[test]
+fn an_oversized_or_deeply_nested_reason_is_truncated_to_its_code() {
+    let deep = (0..MAX_DEPTH).fold(ReasonParam::Number(1), |inner, _| vec![inner].into_param());
+    for reason in [value("x".repeat(MAX_BYTES)), value(deep)] {
+        assert!(!reason.fits_in_log());
+        assert_eq!(reason.truncated_for_log().to_string(), "value");
+    }
+    assert_eq!(daily_limit().truncated_for_log(), daily_limit());
+}
+
+#[test]
+fn the_catalog_follows_its_conventions() {
+    let mut codes = BTreeSet::new();
+    for ReasonTemplate { code, params, summary, next_step } in reasons::templates() {
+        assert!(codes.insert(code), "{code} is defined twice");
+        for name in params.iter().chain([code]) {
+            assert!(Identifier::try_from((*name).to_owned()).is_ok(), "{name} can't be read back");
+        }
+        for text in next_step.iter().chain([summary]) {
+            assert!(!text.ends_with('.'), "{code} ends with a period");
+            let plain = |text: String, name| text.replace(&format!("{{{name}}}"), "");
+            let rest = params.iter().fold((*text).to_owned(), plain);
+            assert!(!rest.contains(['{', '}', '\n']), "{code} has more than plain placeholders");
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Reasons that apply to any kind of command.
+
+crate::define_reasons! {
+    amount_overflow() = "the total would exceed the largest amount that the ledger can record";
+}

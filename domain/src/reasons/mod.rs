@@ -1,0 +1,22 @@
+//! The catalog of [`Reason`](crate::Reason)s that appear in the log, in refusals and in signers'
+//! responses. Each function is named after its code.
+//!
+//! The wording can change freely. Codes and parameter names are part of the log format and the API.
+
+use crate::reason::ReasonTemplate;
+
+macro_rules! catalog {
+    ($($module:ident,)*) => {
+        $(mod $module;
+        pub use $module::*;)*
+
+        /// Returns the wording of every reason in the catalog.
+        pub fn templates() -> impl Iterator<Item = &'static ReasonTemplate> {
+            [$($module::TEMPLATES),*].into_iter().flatten()
+        }
+    };
+}
+
+catalog! {
+    general,
+}

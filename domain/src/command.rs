@@ -10,7 +10,7 @@
 
 use crate::{
     AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
-    ProposalId, SignerId, Timestamp, TransferId, UserId, WalletId,
+    ProposalId, Reason, SignerId, Timestamp, TransferId, UserId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
     approval_message::Vote,
@@ -111,7 +111,7 @@ pub enum Command {
     /// the signatures.
     ProveKey { key: KeyId, proven: Proven },
     /// Ends a ceremony that failed to produce a key.
-    FailCeremony { key: KeyId, reason: String },
+    FailCeremony { key: KeyId, reason: Reason },
 
     // Changes of key shares.
     /// Opens a proposal to refresh a key's shares, or to reshare it among different signers.
@@ -128,10 +128,10 @@ pub enum Command {
         key: KeyId,
         /// The participants that help a joining signer to compute its share this time.
         helpers: Vec<SignerId>,
-        reason: String,
+        reason: Reason,
     },
     /// Abandons a refresh or reshare. The old shares stay in use.
-    FailKeyChange { key: KeyId, reason: String },
+    FailKeyChange { key: KeyId, reason: Reason },
 
     // Backups and quarantines of keys.
     /// Records that a signer split its key share into backup shards for security officers. The
@@ -149,7 +149,7 @@ pub enum Command {
     /// Records that the server reached a signer, and the build that the signer reports running.
     ReachSigner { signer: SignerId, report: signer::BuildReport },
     /// Records that the server could not reach a signer.
-    LoseSigner { signer: SignerId, reason: String },
+    LoseSigner { signer: SignerId, reason: Reason },
     /// Records the responses that custodians brought back from an air-gapped signer.
     RecordOfflineSession(signer::OfflineSessionCompleted),
     /// A security officer stops all use of a signer immediately.
@@ -249,7 +249,7 @@ pub enum Command {
     /// Ends a transfer without a payment. Allowed only while no complete signature can exist.
     FailTransfer {
         transfer: TransferId,
-        reason: String,
+        reason: Reason,
         /// Signed promises never to sign the payment. Required from every signer that was selected
         /// for an attempt, because any of them could have signed.
         abstentions: Vec<transfer::Abstention>,
@@ -260,7 +260,7 @@ pub enum Command {
         attempt: u32,
         block: BlockRef,
         fee: Amount,
-        reason: String,
+        reason: Reason,
     },
     /// Ends a transfer whose transactions have all expired. The caller has checked that none of
     /// them is on chain.

@@ -7,7 +7,7 @@
 use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, ErrorCode,
-    Event, Intent, ProposalId, Refusal, UserId,
+    Event, Intent, ProposalId, Reason, Refusal, UserId,
     approval_message::{self, Vote},
     deposit::{DepositOrigin, DepositSeen},
     governance::{Role, ServiceAccount, UserChange},
@@ -22,7 +22,7 @@ use strongroom_domain_testkit::{
     builders::{abstentions, spends, withdrawal_intent},
     commands::block,
     ledger::standing_policy,
-    names::{ANN, BEN, INITIATOR, LOG, key_of, label, public, sign},
+    names::{ANN, BEN, INITIATOR, LOG, any_failure, key_of, label, public, sign},
 };
 use uuid::Uuid;
 
@@ -89,7 +89,7 @@ pub trait Steps {
     fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome;
     /// Fails transfer `n`, with an abstention (a signed commitment not to sign) from every signer
     /// that its attempts named.
-    fn fail_transfer(&mut self, n: u8, reason: String) -> Outcome;
+    fn fail_transfer(&mut self, n: u8, reason: Reason) -> Outcome;
 }
 
 impl Steps for TestLedger {
@@ -248,7 +248,7 @@ impl Steps for TestLedger {
     }
 
     fn refuse_attempt(&mut self, n: u8) -> Outcome {
-        let (code, reason) = (ErrorCode::SignerExpired, "too late".to_owned());
+        let (code, reason) = (ErrorCode::SignerExpired, any_failure());
         let refused = AttemptRefused { attempt: 1, signer: signer(1), code, reason };
         self.execute(Command::RecordRefusal { transfer: transfer(n), refused })
     }
@@ -272,7 +272,7 @@ impl Steps for TestLedger {
         self.execute(Command::ConfirmTransfer { transfer: transfer(n), confirmed, change })
     }
 
-    fn fail_transfer(&mut self, n: u8, reason: String) -> Outcome {
+    fn fail_transfer(&mut self, n: u8, reason: Reason) -> Outcome {
         let abstentions = abstentions(&self.state, transfer(n));
         self.execute(Command::FailTransfer { transfer: transfer(n), reason, abstentions })
     }

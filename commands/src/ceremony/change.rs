@@ -101,7 +101,7 @@ impl Ceremonies {
         self.signers.failed(key, current_helpers, &current_helpers.iter().copied().collect());
         let helpers = self.signers.choose(key, &possible_helpers, current_helpers.len());
         let helpers = helpers.unwrap_or_else(|| current_helpers.clone());
-        let command = Command::RetryKeyChange { key, helpers, reason };
+        let command = Command::RetryKeyChange { key, helpers, reason: reason.into() };
         self.record(command, Actor::Worker).await
     }
 
@@ -116,7 +116,7 @@ impl Ceremonies {
         tracing::error!(%key, reason, ?culprit, "a change of shares failed");
         // Quarantines the key first, because nothing repeats that once the change has failed.
         if culprit.is_some() {
-            let quarantined = Quarantined { reason: reason.clone(), culprit };
+            let quarantined = Quarantined { reason: reason.clone().into(), culprit };
             let command = Command::QuarantineKey { key, quarantined };
             // `Wait` means that the key is already quarantined.
             match self.record(command, Actor::Worker).await {
@@ -124,6 +124,6 @@ impl Ceremonies {
                 Err(stop) => return Err(stop),
             }
         }
-        self.record(Command::FailKeyChange { key, reason }, Actor::Worker).await
+        self.record(Command::FailKeyChange { key, reason: reason.into() }, Actor::Worker).await
     }
 }

@@ -14,7 +14,10 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
-use strongroom_domain_testkit::genesis::{governance_for, policy_for, rule};
+use strongroom_domain_testkit::{
+    genesis::{governance_for, policy_for, rule},
+    names::any_failure,
+};
 use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -150,7 +153,7 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
     let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key: KEY, signers: Vec::new() };
-    let failed = Failed { reason: "no signer responds".to_owned(), abstentions: Vec::new() };
+    let failed = Failed { reason: any_failure(), abstentions: Vec::new() };
     let events: [TransferEvent; 3] = [requested.into(), attempt.into(), failed.into()];
     for event in events {
         put(&mut state, Stream::Transfer(SWEEP), event);

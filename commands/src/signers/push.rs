@@ -104,7 +104,7 @@ async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
     if !enrolled {
         return;
     }
-    let command = Command::LoseSigner { signer: peer.signer, reason };
+    let command = Command::LoseSigner { signer: peer.signer, reason: reason.into() };
     if let Err(error) = bus.record(command).await {
         tracing::warn!(signer = %peer.signer, %error, "can't record whether a signer is connected");
     }

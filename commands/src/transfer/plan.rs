@@ -292,6 +292,6 @@ impl Transfers {
         abstentions: Vec<Abstention>,
     ) -> Result<Next, StepError> {
         tracing::warn!(%transfer, reason, "the transfer fails");
-        self.execute(Command::FailTransfer { transfer, reason, abstentions }).await
+        self.execute(Command::FailTransfer { transfer, reason: reason.into(), abstentions }).await
     }
 }

@@ -294,7 +294,7 @@ impl Transfers {
         }
         self.signers.failed(*key, signers, &suspects);
         if let Some(Quarantined { reason, culprit }) = combine_accusations(&accusations) {
-            self.quarantine_key(id, *key, reason, culprit).await?;
+            self.quarantine_key(id, *key, reason.into(), culprit).await?;
             has_recorded = true;
         }
         Ok((!has_recorded).then_some((reason, suspects)))
@@ -309,7 +309,6 @@ impl Transfers {
         refusal: Refusal,
     ) -> Result<bool, StepError> {
         let Refusal { code, reason } = refusal;
-        let reason = reason.to_string();
         let refused = AttemptRefused { attempt, signer, code, reason };
         let command = Command::RecordRefusal { transfer, refused };
         let request = Request::new(command, Actor::Signer(signer));
@@ -325,7 +324,7 @@ impl Transfers {
         culprit: Option<SignerId>,
     ) -> Result<Next, StepError> {
         tracing::error!(transfer = %id, %key, reason, ?culprit, "a key is quarantined");
-        let quarantined = Quarantined { reason, culprit };
+        let quarantined = Quarantined { reason: reason.into(), culprit };
         self.execute(Command::QuarantineKey { key, quarantined }).await
     }
 
@@ -391,7 +390,7 @@ fn combine_accusations(
     let statements =
         accusations.iter().map(|(accuser, reason, _)| format!("signer {accuser} says: {reason}"));
     let reason = statements.collect::<Vec<_>>().join("; ");
-    Some(Quarantined { reason, culprit: culprit.filter(|_| agree) })
+    Some(Quarantined { reason: reason.into(), culprit: culprit.filter(|_| agree) })
 }
 
 #[cfg(test)]

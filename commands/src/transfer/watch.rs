@@ -410,10 +410,7 @@ impl ChainLook<'_> {
                 attempt: outcome.number(),
                 block: outcome.block.at.clone(),
                 fee: outcome.cost(),
-                reason:
-                    "its transaction is in a block, but it moved nothing: the contract that was \
-                          paid, or the token's, rejected it"
-                        .to_owned(),
+                reason: strongroom_domain::reasons::execution_reverted(),
             }
         };
         tracing::info!(transfer = %id, transaction = transaction.as_str(), "the chain has decided");

@@ -15,7 +15,7 @@ use crate::{
     Stream, Timestamp, TransferId, cancellation,
     governance::SignerConnectivity,
     key::KeyScheme,
-    order,
+    order, reasons,
     transfer::{
         self, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole, BatchWithdrawal,
         Batched, CanceledOnChain, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
@@ -294,7 +294,7 @@ fn copy_to_member(
         E::CanceledOnChain(canceled_on_chain) => {
             event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
                 .and(holds::post(state, member, Amount::ZERO, fee)?)
-                .and(payment::void(state, member.proposal, "it was canceled on its chain")?)
+                .and(payment::void(state, member.proposal, &reasons::canceled_on_chain())?)
         }
         E::Failed(Failed { reason, .. }) => {
             event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })

@@ -10,7 +10,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Refusal, State, Timestamp, UserId, approval_message,
+    ErrorCode, Event, KeyId, Reason, Refusal, State, Timestamp, UserId, approval_message,
     key::{
         self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
@@ -102,7 +102,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decisio
 }
 
 /// Ends an approved ceremony without a key, and voids its proposal.
-pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
+pub(super) fn fail(state: &State, id: KeyId, reason: &Reason) -> DecisionResult {
     let key = state.key(id);
     // Failing it now would leave a proposal that can be neither voted on nor canceled.
     if let Key::Requested(_) = key {
@@ -110,7 +110,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
         return ErrorCode::KeyState.refuse(reason);
     }
     let Key::Ceremony(ceremony) = key else { return key.wrong_state() };
-    let failed = state.decide_key(id, key::Command::Fail { reason: reason.to_owned() })?;
+    let failed = state.decide_key(id, key::Command::Fail { reason: reason.clone() })?;
     Ok(failed.and(proposal::void(state, ceremony.proposal, reason)?))
 }
 

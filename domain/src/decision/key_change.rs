@@ -12,7 +12,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Refusal, SignerId, State, Timestamp, approval_message,
+    ErrorCode, Event, KeyId, Reason, Refusal, SignerId, State, Timestamp, approval_message,
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
@@ -136,7 +136,7 @@ pub(super) fn retry(
     state: &State,
     id: KeyId,
     helpers: Vec<SignerId>,
-    reason: String,
+    reason: Reason,
 ) -> DecisionResult {
     let active = state.key(id).existing()?;
     if let Some(change) = &active.change {
@@ -179,7 +179,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
 }
 
 /// Abandons an approved change, and voids its proposal.
-pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
+pub(super) fn fail(state: &State, id: KeyId, reason: &Reason) -> DecisionResult {
     let active = state.key(id).existing()?;
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
         // Failing an unapproved change would leave a proposal that can be neither voted on nor
@@ -187,6 +187,6 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
         let reason = "no approved change is under way: cancel the proposal if one awaits approval";
         return ErrorCode::KeyState.refuse(reason);
     };
-    let fail = Command::Change(ChangeCommand::Fail { reason: reason.to_owned() });
+    let fail = Command::Change(ChangeCommand::Fail { reason: reason.clone() });
     Ok(state.decide_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))
 }

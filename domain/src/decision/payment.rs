@@ -13,10 +13,11 @@ use super::{
     signers, stuck,
 };
 use crate::{
-    Amount, ErrorCode, FundsModel, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
-    approval_message, cancellation,
+    Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, State, Timestamp,
+    TransferId, approval_message, cancellation,
     command::Spends,
     key::{ActiveKey, KeyScheme},
+    reasons,
     transfer::{
         self, Abstention, AttemptAuthorized, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
@@ -193,7 +194,7 @@ pub(super) fn confirm(
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
     let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.cpfp);
-    let reason = "the payment was confirmed before it could be canceled";
+    let reason = &reasons::confirmed_before_cancellation();
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events
         .and(charge(state, request, paid, fee)?)
@@ -211,7 +212,7 @@ pub(super) fn fulfill(state: &State, proposal: Option<ProposalId>) -> Events {
 }
 
 /// Voids a proposal that can no longer be carried out, unless it is already closed.
-pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) -> DecisionResult {
+pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &Reason) -> DecisionResult {
     let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.into_iter().map(|id| proposal::void(state, id, reason)).collect()
 }
@@ -221,7 +222,7 @@ pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) ->
 pub(crate) fn void_all_proposals(
     state: &State,
     transfer: &Transfer,
-    reason: &str,
+    reason: &Reason,
 ) -> DecisionResult {
     let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
@@ -280,7 +281,7 @@ fn check_abstentions(
 pub(super) fn fail(
     state: &State,
     id: TransferId,
-    reason: &str,
+    reason: &Reason,
     abstentions: Vec<Abstention>,
 ) -> DecisionResult {
     let intent = &state.request(id)?.intent;
@@ -288,7 +289,7 @@ pub(super) fn fail(
     if let Transfer::Signing(attempts) = transfer {
         check_abstentions(state, attempts, &abstentions)?;
     }
-    let fail = transfer::Command::Fail { reason: reason.to_owned(), abstentions };
+    let fail = transfer::Command::Fail { reason: reason.clone(), abstentions };
     let events = state.decide_transfer(id, fail)?;
     Ok(events.and(release(state, intent)?).and(void_all_proposals(state, transfer, reason)?))
 }
@@ -308,7 +309,7 @@ pub(super) fn end(
     state: &State,
     id: TransferId,
     command: transfer::Command,
-    reason: &str,
+    reason: &Reason,
 ) -> DecisionResult {
     let intent = &state.request(id)?.intent;
     let events = state.decide_transfer(id, command)?;
@@ -323,7 +324,7 @@ pub(super) fn end(
 /// only [`fail`] can end it.
 pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
     state.governance.in_force()?.require_role(stopped.user, crate::governance::Role::Officer)?;
-    let reason = format!("an officer stopped it: {}", stopped.reason);
+    let reason = reasons::stopped_by_security_officer(stopped.user, &stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }
 
@@ -333,7 +334,7 @@ pub(super) fn fail_on_chain(
     id: TransferId,
     attempt: u32,
     fee: Amount,
-    reason: &str,
+    reason: &Reason,
 ) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -351,7 +352,7 @@ pub(super) fn fail_on_chain(
     if let Some(reason) = impossible {
         return ErrorCode::TransferState.refuse(reason);
     }
-    let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.to_owned() };
+    let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.clone() };
     let events = state.decide_transfer(id, fail)?;
     observers::check_unpaid(state, transfer)?;
     Ok(events

@@ -12,6 +12,7 @@ use crate::{
     governance::{self, PolicyChanged, Role},
     policy::Policy,
     proposal::{self, Subject, Votes},
+    reasons,
 };
 
 /// Returns the votes and the proposed policy of a policy change that is not yet closed.
@@ -34,25 +35,21 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     };
     let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
     if is_void(state, state.proposal(id)) {
-        return void(state, id, "of those who approved, too few are approvers any more");
+        return void(state, id, &reasons::approvers_no_longer_eligible());
     }
     if now < in_force_at {
         return ErrorCode::PolicyDelay
             .refuse(format!("any officer can veto it until {in_force_at}"));
     }
     if policy.version <= state.governance.in_force()?.policy.version {
-        return void(state, id, "another policy came into force first");
+        return void(state, id, &reasons::superseded_by_newer_policy());
     }
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
     match state.decide_governance(governance::Command::EnactPolicy(changed)) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),
-        // Keep the refusal's text out of the log. Entries must replay identically, so storing it
-        // would freeze the wording of every governance check.
-        Err(_) => void(
-            state,
-            id,
-            "it doesn't fit the governance configuration any more: propose it again to see why",
-        ),
+        // Keep the refusal out of the log. Entries must replay identically, so storing it
+        // would freeze the code and the order of every governance check.
+        Err(_) => void(state, id, &reasons::policy_no_longer_fits_governance()),
     }
 }
 

@@ -9,13 +9,14 @@
 
 use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
-    ErrorCode, Event, ProposalId, Refusal, State, Stream, Timestamp, UserId,
+    ErrorCode, Event, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
     approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
     governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
         self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
     },
+    reasons,
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -141,7 +142,11 @@ pub(super) fn record_vote(
     let Opened { subject, initiator, quorums, .. } = &votes.opened;
     let question = subject.question();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
-        return Ok(events.and(question.on_abort(state, Command::Reject, "its quorum said no")?));
+        return Ok(events.and(question.on_abort(
+            state,
+            Command::Reject,
+            &reasons::rejected_by_approvers(),
+        )?));
     }
     if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
         return Ok(events);
@@ -157,8 +162,8 @@ pub(super) fn fulfilled(id: ProposalId) -> Events {
 }
 
 /// Voids a proposal that can no longer be carried out.
-pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResult {
-    state.decide_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
+pub(super) fn void(state: &State, id: ProposalId, reason: &Reason) -> DecisionResult {
+    state.decide_proposal(id, proposal::Command::Void { reason: reason.clone() })
 }
 
 /// Returns whose votes count and which quorums apply under the current governance and policy.
@@ -283,7 +288,7 @@ pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionRes
     let events = state.decide_proposal(id, proposal::Command::Cancel { user })?;
     let question = votes.opened.subject.question();
     let cancel = Command::Cancel { user };
-    Ok(events.and(question.on_abort(state, cancel, "its initiator took it back")?))
+    Ok(events.and(question.on_abort(state, cancel, &reasons::canceled_by_initiator())?))
 }
 
 /// Expires a proposal that has timed out or is void, and aborts any transfer, key ceremony or key
@@ -292,7 +297,11 @@ pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionR
     let votes = state.proposal(id).votes_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));
     let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
-    let reason = if is_void { "too few users can approve it any more" } else { "its time ran out" };
+    let reason = if is_void {
+        reasons::approvers_no_longer_eligible()
+    } else {
+        reasons::not_approved_in_time()
+    };
     let question = votes.opened.subject.question();
-    Ok(events.and(question.on_abort(state, Command::Expire, reason)?))
+    Ok(events.and(question.on_abort(state, Command::Expire, &reason)?))
 }

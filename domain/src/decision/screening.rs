@@ -19,6 +19,7 @@ use crate::{
     lists::{self, ListRead},
     policy::{ArrivedDeposit, Label, Quorums},
     proposal::ProposedScreening,
+    reasons,
     screening::{
         self, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningResult,
         ScreeningSubject, ScreeningVerdict,
@@ -461,7 +462,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { code, reason }) = permanent_refusal(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
-    let refused = Refused { code, reason: reason.to_string() };
+    let refused = Refused { code, reason: reason.clone() };
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 
@@ -475,7 +476,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
     if now < until {
         return ErrorCode::TransferState.refuse(format!("it can be cleared until {until}"));
     }
-    payment::end(state, id, transfer::Command::Expire, "it was not cleared in time")
+    payment::end(state, id, transfer::Command::Expire, &reasons::not_screened_in_time())
 }
 
 /// Cancels a transfer that is pending screening, or is approved but has no transaction yet, for
@@ -486,7 +487,7 @@ pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionRes
     if !matches!(transfer, Transfer::PendingScreening(_) | Transfer::Approved(_)) {
         return transfer.wrong_state();
     }
-    payment::end(state, id, transfer::Command::Cancel { user }, "its initiator took it back")
+    payment::end(state, id, transfer::Command::Cancel { user }, &reasons::canceled_by_initiator())
 }
 
 /// Checks that compliance officers may clear `check` manually for this subject.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
-    WalletId,
+    WalletId, reasons,
     transfer::{
         self, Attempts, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose,
         SignedAttempt, Transfer,
@@ -99,7 +99,7 @@ pub(super) fn confirm_cancellation(
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
         .and(add_change(state, request.intent.wallet, change, Some(&transaction))?)
-        .and(void(state, request.proposal, "it was canceled on its chain")?)
+        .and(void(state, request.proposal, &reasons::canceled_on_chain())?)
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
@@ -123,7 +123,7 @@ pub(super) fn expire_attempts(
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(release(state, &request.intent)?)
-        .and(void(state, request.proposal, "its transactions have expired")?)
+        .and(void(state, request.proposal, &reasons::all_attempts_expired())?)
         .and(fulfill(state, cancellation_proposal(transfer))))
 }
 

@@ -14,7 +14,9 @@ use super::{
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
     keygen::publish_round,
 };
-use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId, aggregate::EventMisfit};
+use crate::{
+    Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMisfit,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,14 +66,14 @@ pub enum ChangeCommand {
         /// The helpers for this run, which may differ from the previous run's.
         helpers: Vec<SignerId>,
         /// Why the previous run failed.
-        reason: String,
+        reason: Reason,
     },
     /// Records that a participant has stored its new share. The caller has verified the signature.
     Confirm(EpochConfirmed),
     /// Abandons the change. The old shares stay in use.
     Fail {
         /// Why the change failed.
-        reason: String,
+        reason: Reason,
     },
 }
 

@@ -7,7 +7,7 @@ use super::{
     Assigned, BackedUp, ChangeCommand, Confirmed, CosignerProven, Halted, KeyRequest, Proven,
     Quarantined, RecoveryDrilled, RoundPublished,
 };
-use crate::{ProposalId, UserId};
+use crate::{ProposalId, Reason, UserId};
 
 /// A command for the [`Key`](super::Key) aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,7 +42,7 @@ pub enum Command {
     /// Abandons a key that is awaiting approval or being generated.
     Fail {
         /// Why the ceremony failed or never started.
-        reason: String,
+        reason: Reason,
     },
     /// Quarantines the key because a signing protocol aborted on a failed cryptographic check.
     Quarantine(Quarantined),

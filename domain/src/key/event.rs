@@ -6,7 +6,8 @@
 
 use super::Protocol;
 use crate::{
-    Bytes, KeyId, ProposalId, SignerId, Timestamp, UserId, WalletId, event::events, policy::Label,
+    Bytes, KeyId, ProposalId, Reason, SignerId, Timestamp, UserId, WalletId, event::events,
+    policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,15 +95,15 @@ events! {
 
     /// The ceremony failed, or its proposal was not approved. The key will never exist.
     pub struct CeremonyFailed = "key.ceremony-failed" {
-        /// A human-readable explanation.
-        pub reason: String,
+        /// Why no key was generated.
+        pub reason: Reason,
     }
 
     /// A signing protocol aborted on a failed cryptographic check. No signer uses the key until a
     /// quorum releases it.
     pub struct Quarantined = "key.quarantined" {
-        /// A human-readable description of the abort.
-        pub reason: String,
+        /// The check that failed, and the signers that reported it.
+        pub reason: Reason,
         /// The signer that provably cheated, if the protocol identifies one.
         pub culprit: Option<SignerId>,
     }
@@ -149,7 +150,7 @@ events! {
         /// [`KeyChange::helpers`].
         pub helpers: Vec<SignerId>,
         /// Why the previous run failed.
-        pub reason: String,
+        pub reason: Reason,
     }
 
     /// A participant has stored its share of the new epoch durably.
@@ -182,8 +183,8 @@ events! {
     pub struct ChangeFailed = "key.change-failed" {
         /// The abandoned epoch, which is never used.
         pub epoch: u32,
-        /// A human-readable explanation.
-        pub reason: String,
+        /// Why the change was abandoned.
+        pub reason: Reason,
     }
 
     /// A participant split its share into backup shards, one for each officer.

@@ -5,8 +5,8 @@
 //! Signatures and quorums are placeholders here, and are tested in `tests/ledger`.
 
 use super::*;
-use crate::UserId;
 use crate::tests::scenario::given;
+use crate::{UserId, reasons};
 use uuid::Uuid;
 
 fn signer(n: u128) -> SignerId {
@@ -63,7 +63,7 @@ fn active() -> Vec<KeyEvent> {
 }
 
 fn fail() -> Command {
-    Command::Fail { reason: "gone".to_owned() }
+    Command::Fail { reason: reasons::rejected_by_approvers() }
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_key_signs_for_one_wallet() {
 
 #[test]
 fn a_quarantined_key_is_not_active() {
-    let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: None };
+    let quarantined = Quarantined { reason: reasons::rejected_by_approvers(), culprit: None };
     let key = given::<Key>(active())
         .when(Command::Quarantine(quarantined.clone()))
         .then([quarantined.clone().into()]);
@@ -127,7 +127,7 @@ fn a_quarantined_key_is_not_active() {
 
 #[test]
 fn only_an_unfinished_ceremony_can_fail() {
-    let failed = || KeyEvent::from(CeremonyFailed { reason: "gone".to_owned() });
+    let failed = || KeyEvent::from(CeremonyFailed { reason: reasons::rejected_by_approvers() });
     given::<Key>([requested()]).when(fail()).then([failed()]);
     given::<Key>([requested(), approved()]).when(fail()).then([failed()]);
     given::<Key>(active()).when(fail()).then_refused(ErrorCode::KeyState);

@@ -6,7 +6,8 @@
 
 use super::Subject;
 use crate::{
-    Bytes, Command, Timestamp, UserId, approval_key::VoteEvidence, event::events, policy::Quorums,
+    Bytes, Command, Reason, Timestamp, UserId, approval_key::VoteEvidence, event::events,
+    policy::Quorums,
 };
 use std::collections::BTreeSet;
 
@@ -89,8 +90,8 @@ events! {
     /// The proposed action failed, or too few eligible approvers remain. The approvals can never be
     /// used again.
     pub struct Voided = "proposal.voided" {
-        /// A human-readable explanation.
-        pub reason: String,
+        /// Why the proposal can no longer be carried out.
+        pub reason: Reason,
     }
 }
 

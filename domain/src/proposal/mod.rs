@@ -15,9 +15,10 @@ pub(crate) use kinds::ApprovedProposal;
 pub use kinds::*;
 
 use crate::{
-    Aggregate, Corrupt, ErrorCode, Refusal, Timestamp, UserId,
+    Aggregate, Corrupt, ErrorCode, Reason, Refusal, Timestamp, UserId,
     approval_message::{SignedVote, VerifiedVote, Vote},
     policy::Quorums,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,8 +128,8 @@ pub enum Command {
     Fulfill,
     /// Closes the proposal and voids its approvals, because its action failed.
     Void {
-        /// A human-readable explanation.
-        reason: String,
+        /// Why the proposal can no longer be carried out.
+        reason: Reason,
     },
 }
 
@@ -323,8 +324,7 @@ impl Aggregate for Proposal {
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Canceled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
-                let reason = "too few of the users who were asked can approve it now: ask again";
-                Ok(vec![Voided { reason: reason.to_owned() }.into()])
+                Ok(vec![Voided { reason: reasons::approvers_no_longer_eligible() }.into()])
             }
             (Self::Open(votes), Command::Expire { now, .. }) if now < votes.opened.expires_at => {
                 let reason = format!("it is open until {}", votes.opened.expires_at);

@@ -12,6 +12,7 @@ use crate::{
     governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
+    reasons,
     tests::scenario::given,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -232,7 +233,7 @@ fn a_closed_proposal_stays_closed() {
             Command::Cancel { user: INITIATOR },
             expire(200),
             Command::Fulfill,
-            Command::Void { reason: String::new() },
+            Command::Void { reason: reasons::canceled_on_chain() },
         ];
         for command in commands {
             given::<Proposal>(over.clone()).when(command).then_refused(ErrorCode::ProposalNotOpen);
@@ -268,7 +269,7 @@ fn approvals_are_used_up_or_voided_only_once() {
     let proposal = opened(2, &[2, 3]);
     let history = [proposal.clone().into(), reached(&[2, 3])];
     given::<Proposal>(history.clone()).when(Command::Fulfill).then([Fulfilled {}.into()]);
-    let reason = "failed".to_owned();
+    let reason = reasons::canceled_on_chain();
     let voided = given::<Proposal>(history)
         .when(Command::Void { reason: reason.clone() })
         .then([Voided { reason }.into()]);

@@ -19,4 +19,5 @@ macro_rules! catalog {
 
 catalog! {
     general,
+    outcomes,
 }

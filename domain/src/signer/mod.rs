@@ -7,7 +7,8 @@
 //! it, and carry its responses back to the server.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Refusal, SignerId, Timestamp, UserId,
+    Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Reason, Refusal, SignerId, Timestamp,
+    UserId,
     event::events,
     freeze::check_reason,
     policy::Label,
@@ -46,8 +47,8 @@ events! {
 
     /// The server could not reach the signer.
     pub struct Lost = "signer.lost" {
-        /// A human-readable description of the failure.
-        pub reason: String,
+        /// Why the connection failed.
+        pub reason: Reason,
     }
 
     /// A security officer quarantined the signer, so other signers no longer cooperate with it.
@@ -144,8 +145,8 @@ pub enum Command {
     Reach(BuildReport),
     /// Marks the signer as unreachable. Idempotent.
     Lose {
-        /// A human-readable description of the failure.
-        reason: String,
+        /// Why the connection failed.
+        reason: Reason,
     },
     /// Quarantines the signer. The caller has checked that the user is a security officer.
     Quarantine(Quarantined),

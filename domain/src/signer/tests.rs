@@ -3,7 +3,7 @@
 //! contact was lost.
 
 use super::*;
-use crate::{Bytes, Digest, tests::scenario::given};
+use crate::{Bytes, Digest, reasons, tests::scenario::given};
 
 fn enrolled() -> Enrolled {
     Enrolled { running: None, identity_key: Bytes(vec![1; 32]), offline: false }
@@ -15,11 +15,11 @@ fn report() -> BuildReport {
 }
 
 fn lose() -> Command {
-    Command::Lose { reason: "timed out".to_owned() }
+    Command::Lose { reason: reasons::amount_overflow() }
 }
 
 fn lost() -> SignerEvent {
-    Lost { reason: "timed out".to_owned() }.into()
+    Lost { reason: reasons::amount_overflow() }.into()
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::{
     CanceledOnChain, CancellationApproved, Confirmed, InternalRequested, MaxFeeRaised,
     PartiallySigned, Refused, Requested, ReturnAuthorized, Stopped,
 };
-use crate::{Amount, ProposalId, UserId};
+use crate::{Amount, ProposalId, Reason, UserId};
 
 /// A command to a [`Transfer`](super::Transfer).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -82,7 +82,7 @@ pub enum Command {
     /// depend on, as attested by a quorum.
     Exclude {
         /// The explanation to record in the log.
-        reason: String,
+        reason: Reason,
     },
     /// Ends the transfer because all of its transactions expired on chain, which the caller has
     /// checked.
@@ -90,7 +90,7 @@ pub enum Command {
     /// Fails the transfer without a payment. Possible only while no complete signature can exist.
     Fail {
         /// The explanation to record in the log.
-        reason: String,
+        reason: Reason,
         /// One abstention from each signer that any attempt named, verified by the caller. Empty if
         /// there was no attempt.
         abstentions: Vec<Abstention>,
@@ -102,6 +102,6 @@ pub enum Command {
         /// The fee that the network charged, in base units of the native asset.
         fee: Amount,
         /// The explanation to record in the log.
-        reason: String,
+        reason: Reason,
     },
 }

@@ -6,8 +6,8 @@
 
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
-    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, SignerId, Timestamp, TransferId,
-    Txid, UserId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
+    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, Reason, SignerId, Timestamp,
+    TransferId, Txid, UserId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
     wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
@@ -71,8 +71,8 @@ events! {
     pub struct Refused = "transfer.refused" {
         /// The error code of the first check that failed.
         pub code: ErrorCode,
-        /// A human-readable explanation.
-        pub reason: String,
+        /// The check that failed, with the values that it saw.
+        pub reason: Reason,
     }
 
     /// The transfer passed compliance screening and now awaits approval.
@@ -106,8 +106,8 @@ events! {
         pub signer: SignerId,
         /// The error code that the signer returned.
         pub code: ErrorCode,
-        /// A human-readable explanation.
-        pub reason: String,
+        /// The reason that the signer returned.
+        pub reason: Reason,
     }
 
     /// One cosigner of a multisig wallet signed the attempt.
@@ -220,8 +220,8 @@ events! {
 
     /// The transfer was approved, but ended without a payment.
     pub struct Failed = "transfer.failed" {
-        /// A human-readable explanation.
-        pub reason: String,
+        /// Why the transfer failed.
+        pub reason: Reason,
         /// An abstention from every signer that any attempt named, which shows that no signature
         /// exists or ever will. Empty if there was no attempt, or if the chain shows that nothing
         /// was paid.

@@ -312,7 +312,7 @@ fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEve
         Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
         Err(Refusal { code, reason }) => Ok(vec![
             Requested { proposal: None, ..requested }.into(),
-            Refused { code, reason: reason.to_string() }.into(),
+            Refused { code, reason }.into(),
         ]),
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     WalletId,
     deposit::BlockRef,
     policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
+    reasons,
     tests::scenario::given,
 };
 use uuid::Uuid;
@@ -100,11 +101,11 @@ fn confirmed(attempt: u32, paid: u128, fee: u128) -> Confirmed {
 }
 
 fn failed() -> TransferEvent {
-    Failed { reason: "gone".to_owned(), abstentions: Vec::new() }.into()
+    Failed { reason: reasons::execution_reverted(), abstentions: Vec::new() }.into()
 }
 
 fn fail() -> Command {
-    Command::Fail { reason: "gone".to_owned(), abstentions: Vec::new() }
+    Command::Fail { reason: reasons::execution_reverted(), abstentions: Vec::new() }
 }
 
 /// The first `steps` events of a successful transfer, whose only attempt has a fee of 5.
@@ -126,7 +127,7 @@ fn lifecycle(steps: usize) -> Vec<TransferEvent> {
 #[test]
 fn a_transfer_that_the_policy_forbids_is_recorded_as_refused() {
     given::<Transfer>([]).when(request(intent(), true)).then([requested(true)]);
-    let reason = "known (allowlist): reason".to_owned();
+    let reason = requested_by_initiator(intent(), false).decision.allowed().unwrap_err().reason;
     let refused = Refused { code: ErrorCode::DestinationAllowlist, reason };
     let over = given::<Transfer>([])
         .when(request(intent(), false))
@@ -188,7 +189,7 @@ fn each_signer_refuses_the_current_attempt_once() {
         attempt,
         signer: SignerId(Uuid::from_u128(9)),
         code: ErrorCode::SignerPolicy,
-        reason: "reason".to_owned(),
+        reason: reasons::execution_reverted(),
     };
     let record = |attempt| Command::RecordRefusal(refusal(attempt));
     given::<Transfer>(lifecycle(3)).when(record(2)).then_refused(ErrorCode::AttemptState);
@@ -226,7 +227,7 @@ fn a_transfer_fails_either_before_it_is_signed_or_on_chain() {
     let on_chain = |attempt, fee| Command::FailOnChain {
         attempt,
         fee: Amount::new(fee),
-        reason: "gone".to_owned(),
+        reason: reasons::execution_reverted(),
     };
     for steps in [2, 3] {
         given::<Transfer>(lifecycle(steps)).when(fail()).then([failed()]);

@@ -11,6 +11,7 @@ use strongroom_domain::{
     Network, SignerId, Txid, WalletId,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{CeremonyPlan, Protocol, RoundPublished},
+    reasons,
     transfer::{self, AttemptAuthorized, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
@@ -166,7 +167,7 @@ pub fn fail(n: u8) -> Command {
 
 /// Fails transfer `n` with these abstentions.
 pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
-    let reason = "no signer responds".to_owned();
+    let reason = any_failure();
     Command::FailTransfer { transfer: transfer(n), reason, abstentions }
 }
 
@@ -183,6 +184,6 @@ pub fn fail_on_chain(n: u8, attempt: u32) -> Command {
         attempt,
         block: block(n),
         fee: Amount::new(300),
-        reason: "it reverted".to_owned(),
+        reason: reasons::execution_reverted(),
     }
 }

@@ -6,8 +6,9 @@
 use ed25519_dalek::{Signer as _, SigningKey};
 use std::time::SystemTime;
 use strongroom_domain::{
-    AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, ProposalId,
+    AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, ProposalId, Reason,
     SignerId, Timestamp, TransferId, UserId, WalletId, approval_key::VoteEvidence, policy::Label,
+    reasons,
 };
 use uuid::Uuid;
 
@@ -110,4 +111,9 @@ pub fn witness_key_of(n: u8) -> SigningKey {
 #[allow(clippy::disallowed_methods, reason = "only the domain itself must be free of clocks")]
 pub fn clock() -> Timestamp {
     SystemTime::now().into()
+}
+
+/// Returns a reason for a failure whose cause doesn't matter to the test.
+pub fn any_failure() -> Reason {
+    reasons::execution_reverted()
 }

@@ -11,6 +11,7 @@ use strongroom_domain::{
     transfer::{Abstention, AttemptRefused},
     wallet::Funds,
 };
+use strongroom_domain_testkit::names::any_failure;
 
 /// The client's LTC balance that isn't locked.
 fn available(ledger: &TestLedger) -> u128 {
@@ -136,7 +137,7 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
             attempt,
             signer: signer(1),
             code: ErrorCode::SignerIntentMismatch,
-            reason: "the fee".to_owned(),
+            reason: any_failure(),
         },
     };
     ledger.refused(refuse(2), ErrorCode::AttemptState);

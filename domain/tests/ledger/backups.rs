@@ -10,6 +10,7 @@ use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, SignerId, Timestamp, UserId, approval_message,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 /// The users who hold the backup shards.
@@ -178,7 +179,7 @@ fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     // The quorum approved a restore from backup, so a retry can't switch to other signers as
     // helpers.
     let helpers = vec![signer(2), signer(3)];
-    let reason = "no officer came".to_owned();
+    let reason = any_failure();
     let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason };
     ledger.refused(retry, ErrorCode::CeremonyPlan);
 }

@@ -11,6 +11,7 @@ use strongroom_domain::{
     key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
     wallet::Tier,
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x90));
@@ -137,7 +138,7 @@ fn participants_who_disagree_make_no_key() {
 #[test]
 fn a_failed_ceremony_voids_its_approvals() {
     let mut ledger = approved();
-    let fail = Command::FailCeremony { key: FROST_KEY, reason: "a signer is gone".to_owned() };
+    let fail = Command::FailCeremony { key: FROST_KEY, reason: any_failure() };
     ledger.execute(fail.clone()).unwrap();
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
     assert_eq!(ledger.state.proposals[&PROPOSAL].name(), "voided");
@@ -148,7 +149,7 @@ fn a_failed_ceremony_voids_its_approvals() {
 fn an_unapproved_ceremony_can_be_canceled_but_not_failed() {
     let mut ledger = TestLedger::initialized();
     ledger.execute(request_key(&ledger, frost_plan())).unwrap();
-    let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
+    let fail = Command::FailCeremony { key: FROST_KEY, reason: any_failure() };
     ledger.refused(fail, ErrorCode::KeyState);
     ledger.execute(Command::CancelProposal { proposal: PROPOSAL, user: INITIATOR }).unwrap();
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
@@ -174,7 +175,7 @@ fn a_quarantined_key_signs_nothing_and_holds_no_wallet() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
-    let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
+    let quarantined = Quarantined { reason: any_failure(), culprit: Some(signer(2)) };
     let quarantine = Command::QuarantineKey { key: FROST_KEY, quarantined };
     ledger.execute(quarantine.clone()).unwrap();
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerKey);

@@ -17,6 +17,7 @@ use strongroom_domain::{
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 /// A refresh: new shares for the same participants.
@@ -131,11 +132,10 @@ pub(crate) fn everything() -> TestLedger {
     ledger.execute(quarantine(3)).unwrap();
     ledger.execute(request_change(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
     ledger.approve(proposal_id(2), &[ANN, BEN]);
-    let reason = || "signer 2 was restarted".to_owned();
     let helpers = vec![signer(1), signer(2)];
-    let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: reason() };
+    let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: any_failure() };
     ledger.execute(retry).unwrap();
-    ledger.execute(Command::FailKeyChange { key: FROST_KEY, reason: reason() }).unwrap();
+    ledger.execute(Command::FailKeyChange { key: FROST_KEY, reason: any_failure() }).unwrap();
     carry_out(&mut ledger, 3, replace(3, 5, [1, 2]));
     let retire = SignerChange::Retire { signer: signer(3) };
     ledger.execute(propose(&ledger, 4, Subject::Signers(retire))).unwrap();
@@ -227,12 +227,12 @@ fn the_old_shares_sign_until_every_new_participant_has_its_own() {
 fn a_failed_change_leaves_the_key_as_it_was() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(request_change(&ledger, 1, refresh([1, 2]))).unwrap();
-    let fail = || Command::FailKeyChange { key: FROST_KEY, reason: "gone".to_owned() };
+    let fail = || Command::FailKeyChange { key: FROST_KEY, reason: any_failure() };
     ledger.refused(fail(), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let retry = |helpers: [u8; 2]| {
         let helpers = helpers.map(signer).to_vec();
-        Command::RetryKeyChange { key: FROST_KEY, helpers, reason: "restarted".to_owned() }
+        Command::RetryKeyChange { key: FROST_KEY, helpers, reason: any_failure() }
     };
     ledger.refused(retry([1, 4]), ErrorCode::CeremonyPlan);
     ledger.execute(retry([1, 3])).unwrap();
@@ -247,10 +247,8 @@ fn a_failed_change_leaves_the_key_as_it_was() {
 #[test]
 fn a_quarantined_key_is_refreshed_and_then_released() {
     let mut ledger = TestLedger::with_officers();
-    let quarantined = strongroom_domain::key::Quarantined {
-        reason: "a wrong share".to_owned(),
-        culprit: Some(signer(3)),
-    };
+    let quarantined =
+        strongroom_domain::key::Quarantined { reason: any_failure(), culprit: Some(signer(3)) };
     ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     carry_out(&mut ledger, 1, drop_one(3, [1, 2]));
     assert!(matches!(ledger.state.keys[&FROST_KEY], Key::Quarantined(_)));
@@ -339,7 +337,7 @@ fn the_policy_can_require_a_rotation_if_a_participant_is_quarantined() {
         approved.execute(request_change(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
         approved.approve(proposal_id(1), &[ANN, BEN]);
         let helpers = vec![signer(1), signer(2)];
-        let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: "lost".to_owned() };
+        let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: any_failure() };
         let request = request_change(&ledger, 1, drop_one(3, [1, 2]));
         for (mut ledger, command) in [(ledger, request), (approved, retry)] {
             ledger.execute(quarantine(3)).unwrap();
@@ -420,7 +418,7 @@ fn a_change_has_limited_rounds_and_retries() {
     ledger.refused(more, ErrorCode::CeremonyDisagreement);
     let retry = || {
         let helpers = vec![signer(1), signer(2)];
-        let reason = "it was restarted".to_owned();
+        let reason = any_failure();
         Command::RetryKeyChange { key: FROST_KEY, helpers, reason }
     };
     for _ in 0..100 {
@@ -435,11 +433,12 @@ fn a_change_has_limited_rounds_and_retries() {
 #[test]
 fn a_compromised_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut ledger = everything();
-    let reason = || "so I say".to_owned();
-    ledger
-        .refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
+    ledger.refused(
+        Command::FailKeyChange { key: FROST_KEY, reason: any_failure() },
+        ErrorCode::KeyState,
+    );
     ledger.refused(confirm_epoch(signer(1), 4), ErrorCode::KeyState);
-    let quarantined = Quarantined { user: INITIATOR, reason: reason() };
+    let quarantined = Quarantined { user: INITIATOR, reason: "so I say".to_owned() };
     let signer = signer(1);
     ledger.refused(Command::QuarantineSigner { signer, quarantined }, ErrorCode::RoleMissing);
 }

@@ -19,6 +19,7 @@ use strongroom_domain::{
     screening_status,
     wallet::{AddressDerived, Created, Funds, Tier, WalletEvent},
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 fn active_account(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
@@ -321,7 +322,7 @@ fn the_native_asset_waits_until_the_token_in_its_utxo_is_cleared() {
 fn connection_status_is_recorded_only_for_enrolled_signers() {
     let mut ledger = TestLedger::initialized();
     let signer = signer(1);
-    let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };
+    let lose = || Command::LoseSigner { signer, reason: any_failure() };
     assert_eq!(ledger.execute(reach(&ledger, 1)).unwrap().len(), 1);
     assert_eq!(ledger.execute(reach(&ledger, 1)), Ok(vec![]));
     assert_eq!(ledger.execute(lose()).unwrap().len(), 1);

@@ -30,6 +30,7 @@ use strongroom_domain::{
     transfer::{AttemptRefused, TransferEvent},
     wallet::WalletEvent,
 };
+use strongroom_domain_testkit::names::any_failure;
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
@@ -117,7 +118,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     }
     for (n, wallet) in [(3, LTC_WALLET), (4, ETH_WALLET)] {
         ledger.start_signing(n, wallet, 1_000);
-        let reason = "its bytes pay somebody else".to_owned();
+        let reason = any_failure();
         let code = strongroom_domain::ErrorCode::SignerIntentMismatch;
         let refused = AttemptRefused { attempt: 1, signer: signer(1), code, reason };
         put(&mut ledger, Command::RecordRefusal { transfer: transfer(n), refused });
@@ -142,14 +143,14 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     }
     let reach = crate::signer_builds::reach(&ledger, 1);
     put(&mut ledger, reach);
-    put(&mut ledger, Command::LoseSigner { signer: signer(1), reason: "timed out".to_owned() });
-    let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
+    put(&mut ledger, Command::LoseSigner { signer: signer(1), reason: any_failure() });
+    let quarantined = Quarantined { reason: any_failure(), culprit: Some(signer(2)) };
     put(&mut ledger, Command::QuarantineKey { key: FROST_KEY, quarantined });
     crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |_| ());
     ledger.wait(3_600);
     put(&mut ledger, Command::ExpireProposal { proposal: transfer_proposal(8) });
     let mut failing = crate::ceremony::approved();
-    let reason = "a signer is gone".to_owned();
+    let reason = any_failure();
     put(&mut failing, Command::FailCeremony { key: FROST_KEY, reason });
     let mut rolled_back = TestLedger::initialized();
     let certificate = rolled_back.certificate(1, &[ANN, BEN]);

@@ -17,6 +17,7 @@ use strongroom_domain::{
     proposal::Proposal,
     transfer::Transfer,
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 /// How many items of each kind the size test writes.
@@ -61,7 +62,7 @@ const KINDS: [Kind; 8] = [
     }),
     ("a signer that comes and goes", 0, |ledger, _| {
         let signer = signer(1);
-        let reason = "x".repeat(500);
+        let reason = any_failure();
         vec![reach(ledger, 1), Command::LoseSigner { signer, reason }]
     }),
     ("a freeze", 750, |_, n| {

@@ -26,6 +26,7 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 /// The key of [`WALLET`]. It must equal the key ID that `tiers::wallet` uses.
@@ -219,7 +220,7 @@ fn a_wallet_with_a_quarantined_key_cannot_be_refilled() {
     approve(&mut ledger, 1);
     ledger.authorized(1, 1).unwrap();
     for ledger in [&mut ledger, &mut before] {
-        let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
+        let quarantined = Quarantined { reason: any_failure(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);

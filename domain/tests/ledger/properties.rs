@@ -25,6 +25,7 @@ use strongroom_domain::{
     transfer::{AttemptFound, AttemptRefused, Requested, Transfer, TransferEvent},
     wallet::{Funds, WalletEvent},
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9a));
@@ -264,7 +265,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         }
         Step::Refuse(n, attempt) => {
             let code = ErrorCode::SignerClock;
-            let reason = "its clock strays".to_owned();
+            let reason = any_failure();
             let refused = AttemptRefused { attempt, signer: signer(1), code, reason };
             Command::RecordRefusal { transfer: transfer(n), refused }
         }

@@ -24,6 +24,7 @@ use strongroom_domain::{
     proposal::Subject,
     signer::{BuildReport, SignerBuild},
 };
+use strongroom_domain_testkit::names::any_failure;
 use uuid::Uuid;
 
 const OLD: Digest = Digest([1; 32]);
@@ -106,7 +107,7 @@ fn an_older_report_does_not_undo_an_update() {
     let older = reach(&ledger, 1);
     update_first(&mut ledger);
     ledger.refused(older.clone(), ErrorCode::ReportTime);
-    ledger.execute(Command::LoseSigner { signer: signer(1), reason: "gone".to_owned() }).unwrap();
+    ledger.execute(Command::LoseSigner { signer: signer(1), reason: any_failure() }).unwrap();
     ledger.refused(older, ErrorCode::ReportTime);
 }
 

@@ -769,7 +769,6 @@ fn a_cancellation_can_be_repeated_if_its_approval_expired() {
     let refusal = ledger.authorized(1, 2).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::SignerExpired);
     let Refusal { code, reason } = refusal;
-    let reason = reason.to_string();
     let refused = AttemptRefused { attempt: 2, signer: signer(4), code, reason };
     ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
     propose_and_approve(&mut ledger, 2, cancel_on_chain(1));

@@ -17,12 +17,13 @@ use strongroom_domain::{
     key::Quarantined,
     next_path,
     proposal::{Subject, Unfreeze},
+    reasons,
     transfer::{Stopped, TransferEvent},
 };
 use strongroom_domain_testkit::{
     TestLedger,
     builders::reach_signer,
-    names::{ANN, BEN, CAT, INITIATOR, LOG},
+    names::{ANN, BEN, CAT, INITIATOR, LOG, any_failure},
 };
 use uuid::Uuid;
 
@@ -81,7 +82,7 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
             if n.is_multiple_of(2) { 300 } else { 0 },
         ),
         18 => {
-            let reason = "no signer responds".to_owned();
+            let reason = any_failure();
             ledger.fail_transfer(n, reason)
         }
         19 => signers(ledger, n),
@@ -127,7 +128,7 @@ fn revert(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 
 fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {
     let id = signer(1 + n % 4);
-    let reason = "connection refused".to_owned();
+    let reason = any_failure();
     ledger.execute(reach_signer(LOG, id, ledger.now))?;
     ledger.execute(Command::LoseSigner { signer: id, reason })
 }
@@ -146,7 +147,7 @@ fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
             ledger.derive_address(LTC, path.branch, path.index, address)
         }
         1..=3 => {
-            let reason = "it reverted".to_owned();
+            let reason = reasons::execution_reverted();
             let block = BlockRef { height: 9, hash: "00".into() };
             let fee = strongroom_domain::Amount::new(500);
             let transfer = transfer(n);
@@ -154,7 +155,7 @@ fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
             ledger.execute(Command::FailTransferOnChain { transfer, attempt, block, fee, reason })
         }
         _ => {
-            let reason = "it cheated".to_owned();
+            let reason = any_failure();
             let culprit = Some(signer(1));
             let quarantined = Quarantined { reason, culprit };
             ledger.execute(Command::QuarantineKey { key: ids.key(), quarantined })

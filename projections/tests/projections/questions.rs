@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     ledger::standing_policy,
-    names::{ANN, BEN, CAT, CLIENT, INITIATOR},
+    names::{ANN, BEN, CAT, CLIENT, INITIATOR, any_failure},
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES, Filter,
@@ -49,7 +49,7 @@ pub(crate) fn four_transfers() -> TestLedger {
     let intent = ledger.intent(LTC, 4, 9, 1);
     ledger.request_withdrawal(intent, 4).unwrap();
     ledger.approve(transfer_proposal(4), &[ANN, CAT]);
-    let reason = "no signer responds".to_owned();
+    let reason = any_failure();
     ledger.run(Command::FailTransfer { transfer: transfer(4), reason, abstentions: Vec::new() });
     ledger
 }

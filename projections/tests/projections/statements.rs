@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorized};
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{ANN, BEN, CLIENT},
+    names::{ANN, BEN, CLIENT, any_failure},
 };
 use strongroom_projections::{
     ATTEMPTS, Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
@@ -76,7 +76,7 @@ async fn each_member_of_a_batch_has_its_own_posting() {
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     }
     ledger.run(batch(&ledger, 20, &[0, 1]));
-    ledger.fail_transfer(20, "nobody signs".to_owned()).unwrap();
+    ledger.fail_transfer(20, any_failure()).unwrap();
     ledger.run(batch(&ledger, 21, &[2, 3]));
     ledger.record_signed(21, Bytes(vec![7]), "ab".repeat(32)).unwrap();
     ledger.confirm_transfer(21, 100_000, 900, 399_100).unwrap();

@@ -14,7 +14,7 @@ use strongroom_domain::{
     proposal::{BookTransfer, Subject},
     transfer::Stopped,
 };
-use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, key_of, public, sign};
+use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, any_failure, key_of, public, sign};
 use strongroom_replay::Fault;
 use strongroom_store_testkit::export_bytes;
 
@@ -83,7 +83,7 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     ledger.cast_vote(transfer_proposal(2), ANN, Vote::Reject).unwrap();
     ledger.cast_vote(transfer_proposal(2), BEN, Vote::Reject).unwrap();
     ledger.approve(transfer_proposal(4), &[ANN, BEN]);
-    ledger.fail_transfer(4, "no fee would do".to_owned()).unwrap();
+    ledger.fail_transfer(4, any_failure()).unwrap();
     ledger.wait(4_000);
     let expire = Command::ExpireProposal { proposal: transfer_proposal(3) };
     ledger.run(expire);

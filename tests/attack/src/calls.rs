@@ -12,6 +12,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     transfer::{InternalRequested, InternalTransfer, Stopped, Transfer},
 };
+use strongroom_domain_testkit::names::any_failure;
 
 use crate::{
     chain::script,
@@ -385,7 +386,7 @@ impl Heist {
         let mut transfer = self.begin_call(&FUNCTIONS[..2])?;
         for _ in 0..3 {
             self.grant(transfer)?;
-            let reason = "it would revert".to_owned();
+            let reason = any_failure();
             let command = self.pick([
                 Command::CancelTransfer { transfer, user: INITIATOR },
                 Command::FailTransfer { transfer, reason, abstentions: Vec::new() },

@@ -12,7 +12,7 @@ use strongroom_domain::{
     transfer::{AttemptFound, AttemptsExpired, Stopped},
     wallet::{AddressDerived, Rotation},
 };
-use strongroom_domain_testkit::names::label;
+use strongroom_domain_testkit::names::{any_failure, label};
 
 use crate::{
     contracts::admitted,
@@ -653,7 +653,7 @@ impl Heist {
             3 => Command::RevertTransfer { transfer },
             4 => Command::FinalizeTransfer { transfer },
             5 => Command::ExpireAttempts { transfer, expired: AttemptsExpired { block: block() } },
-            6 => Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
+            6 => Command::FailTransfer { transfer, reason: any_failure(), abstentions: Vec::new() },
             7 => {
                 let signed = self.pick(self.past.signed.clone().into_values())?;
                 Command::RecordFound {

@@ -15,12 +15,14 @@ use strongroom_domain::{
     attestation::AttestedFact,
     form_batch, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
+    reasons,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, CanceledOnChain, Confirmed, InternalRequested,
         InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
     },
     wallet::{OutPoint, Utxo},
 };
+use strongroom_domain_testkit::names::any_failure;
 
 use crate::{
     chain::script,
@@ -446,7 +448,7 @@ impl Heist {
                 attempt,
                 block: block(),
                 fee,
-                reason: "it reverted".to_owned(),
+                reason: reasons::execution_reverted(),
             }
         } else {
             let paid = intent.amount_after_fee(payment.authorized.fee).ok()?;
@@ -553,8 +555,7 @@ impl Heist {
                     .map(|(_, abstention)| abstention.clone());
                 change_list(&mut abstentions, other, &mut self.random);
             }
-            let command =
-                Command::FailTransfer { transfer, reason: "nobody signs".to_owned(), abstentions };
+            let command = Command::FailTransfer { transfer, reason: any_failure(), abstentions };
             self.lie("false failure", command).then_some(())
         })
     }

@@ -22,7 +22,7 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::{Protocol, Quarantined};
 use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::{Amount, Command};
-use strongroom_domain_testkit::names::INITIATOR;
+use strongroom_domain_testkit::names::{INITIATOR, any_failure};
 use tokio::sync::mpsc;
 
 /// What a node says about the wallet's only UTXO.
@@ -188,7 +188,7 @@ fn a_user_ends_a_proof_for_which_a_key_does_not_sign() {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
         let bus = &proof.cluster.bus;
         let key = bus.read(|state| *state.keys.keys().next().unwrap());
-        let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: None };
+        let quarantined = Quarantined { reason: any_failure(), culprit: None };
         bus.run(Command::QuarantineKey { key, quarantined }).await;
         proof.run(|worker| says_why(worker, "quarantined")).await;
         proof.is_sealed_without_its_wallet().await;

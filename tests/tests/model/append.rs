@@ -17,7 +17,7 @@ use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, Refusal, Spends, State, Stream, Timestamp, Txid, decide,
 };
-use strongroom_domain_testkit::builders;
+use strongroom_domain_testkit::{builders, names::any_failure};
 
 /// An append in a small form that can be used as a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -181,7 +181,7 @@ impl Append {
                     attempt: attempt(state, transfer)?.0,
                     signer: cast::signer(signer),
                     code: ErrorCode::SignerExpired,
-                    reason: "it does not sign".to_owned(),
+                    reason: any_failure(),
                 };
                 Command::RecordRefusal { transfer: cast::transfer(transfer), refused }
             }
@@ -275,7 +275,7 @@ fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
 fn fail(transfer: u8, abstained: Set) -> Command {
     Command::FailTransfer {
         transfer: cast::transfer(transfer),
-        reason: "it can't be signed".to_owned(),
+        reason: any_failure(),
         abstentions: members(abstained).map(|signer| abstention(signer, transfer)).collect(),
     }
 }
@@ -308,7 +308,7 @@ fn say_approved(transfer: u8) -> Vec<(Stream, Event)> {
 
 fn fail_unheard(transfer: u8, release: bool) -> Vec<(Stream, Event)> {
     let id = cast::transfer(transfer);
-    let failed = Failed { reason: "so the server says".to_owned(), abstentions: Vec::new() };
+    let failed = Failed { reason: any_failure(), abstentions: Vec::new() };
     let mut events: Vec<(Stream, Event)> = vec![
         (Stream::Transfer(id), TransferEvent::from(failed).into()),
         (Stream::Account(ACCOUNT), AccountEvent::from(HoldVoided { transfer: id }).into()),

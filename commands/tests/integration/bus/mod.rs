@@ -172,7 +172,8 @@ async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
 async fn a_command_too_large_for_an_entry_is_refused() {
     let (bus, wallet) = funded(memory(), 1000).await;
     bus.run(reach_signer(&bus)).await;
-    let too_large = Command::LoseSigner { signer: signer(1), reason: "a".repeat(1024 * 1024) };
+    let too_large =
+        Command::LoseSigner { signer: signer(1), reason: "a".repeat(1024 * 1024).into() };
     let refused = bus.try_run(too_large).await.unwrap_err();
     assert_eq!(refused_by(&refused), "entry-size");
     bus.execute(withdrawal(&wallet, 500)).await.unwrap();

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     FundsModel, TransferId, Txid,
     decision::{batch, holds, payment, stuck},
+    reasons,
     transfer::{self, CancellationApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
 };
@@ -63,7 +64,7 @@ impl ProposalAction for CancelOnChain {
         let approve = CancellationApproved { proposal: approved.id };
         let events = state.decide_transfer(id, transfer::Command::ApproveCancellation(approve))?;
         let earlier = stuck::cancellation_proposal(state.transfer(id));
-        Ok(events.and(payment::void(state, earlier, "it was approved again")?))
+        Ok(events.and(payment::void(state, earlier, &reasons::superseded_by_newer_cancellation())?))
     }
 
     /// Signers require this approval in order to sign the cancellation.
@@ -86,8 +87,7 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     foreign.check(transfer)?;
-    let reason =
-        format!("transaction {}, which others made, has spent what it needs", foreign.transaction);
+    let reason = reasons::spent_by_foreign_transaction(&foreign.transaction);
     let exclude = transfer::Command::Exclude { reason: reason.clone() };
     let ended = state.decide_transfer(id, exclude)?.and(holds::void(state, &request.intent)?);
     let wallet = request.intent.wallet;

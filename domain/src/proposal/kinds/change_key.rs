@@ -3,7 +3,7 @@
 
 use super::prelude::*;
 use crate::{
-    SignerId,
+    Reason, SignerId,
     key::{ActiveKey, ChangeCommand, Command, Joining, KeyChange},
     transfer,
 };
@@ -19,11 +19,8 @@ impl ProposalAction for KeyChange {
         true
     }
 
-    fn on_abort(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
-        state.decide_key(
-            self.key,
-            Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }),
-        )
+    fn on_abort(&self, state: &State, _: transfer::Command, reason: &Reason) -> DecisionResult {
+        state.decide_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.clone() }))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

@@ -5,6 +5,7 @@
 
 use super::prelude::*;
 use crate::{
+    Reason,
     key::{CeremonyPlan, Command, Cosigner, KeyScheme},
     transfer,
 };
@@ -29,8 +30,8 @@ impl ProposalAction for KeyCeremony {
         true
     }
 
-    fn on_abort(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
-        state.decide_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
+    fn on_abort(&self, state: &State, _: transfer::Command, reason: &Reason) -> DecisionResult {
+        state.decide_key(self.plan.key, Command::Fail { reason: reason.clone() })
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> Message {

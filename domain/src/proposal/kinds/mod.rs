@@ -46,7 +46,7 @@ pub use transfer::{ProposedTransfer, TransferAnomaly};
 pub use unfreeze::Unfreeze;
 
 use crate::{
-    ProposalId, Refusal, State, Timestamp, UserId,
+    ProposalId, Reason, Refusal, State, Timestamp, UserId,
     approval_message::{Message, Names},
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
@@ -209,7 +209,7 @@ pub(crate) trait ProposalAction {
 
     /// Ends the transfer, key ceremony or key change of a proposal that closed without being
     /// fulfilled. `end` is the command to apply if the subject is a transfer.
-    fn on_abort(&self, _state: &State, _end: Command, _reason: &str) -> DecisionResult {
+    fn on_abort(&self, _state: &State, _end: Command, _reason: &Reason) -> DecisionResult {
         Ok(Events::default())
     }
 

@@ -5,7 +5,7 @@
 
 use super::prelude::*;
 use crate::{
-    AccountId, Amount, Date, Digest, Intent, PaymentRequest, Timestamp, TransferId,
+    AccountId, Amount, Date, Digest, Intent, PaymentRequest, Reason, Timestamp, TransferId,
     decision::holds, governance::ActiveGovernance, policy::Label, proposal::Proposal,
     transfer::BatchWithdrawal, transfer::Command,
 };
@@ -58,7 +58,7 @@ impl ProposalAction for ProposedTransfer {
         true
     }
 
-    fn on_abort(&self, state: &State, end: Command, _: &str) -> DecisionResult {
+    fn on_abort(&self, state: &State, end: Command, _: &Reason) -> DecisionResult {
         Ok(state.decide_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 

@@ -8,6 +8,7 @@ use super::*;
 use crate::{
     Bytes, Intent, KeyId, Network, SignerId, TransferId,
     deposit::BlockRef,
+    reasons,
     tests::scenario::given,
     transfer::{
         Approved, AttemptBroadcast, CancellationApproved, Reverted, tests::requested_by_initiator,
@@ -145,7 +146,7 @@ fn any_signed_attempt_can_be_confirmed_with_its_own_id_and_fee() {
 /// as failed.
 #[test]
 fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
-    let fail = || Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
+    let fail = || Command::Fail { reason: reasons::execution_reverted(), abstentions: Vec::new() };
     assert_eq!(when_stuck(fail(), vec![]), Err(ErrorCode::TransferState));
     assert_eq!(when_stuck(fail(), vec![attempt(2, 5).into()]), Err(ErrorCode::TransferState));
     assert_eq!(
@@ -160,7 +161,7 @@ fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
     let signing = given::<Transfer>(attempted()).when(canceled()).then([cancel(2, 3).into()]);
     // A signer that abstained (committed not to sign the payment) still signs the cancellation, so
     // abstentions no longer prove that nothing was signed.
-    let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
+    let fail = Command::Fail { reason: reasons::execution_reverted(), abstentions: Vec::new() };
     assert_eq!(
         crate::Aggregate::decide(&signing, fail).unwrap_err().code,
         ErrorCode::TransferState

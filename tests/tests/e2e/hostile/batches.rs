@@ -6,7 +6,7 @@ use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, BatchWithdrawal, ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
-use strongroom_domain_testkit::names::{OLA, clock};
+use strongroom_domain_testkit::names::{OLA, any_failure, clock};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, strange_address},
@@ -121,7 +121,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();
     assert_response("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
-    let reason = "nobody signs".to_owned();
+    let reason = any_failure();
     cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
     wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.utxo);
     cluster.sign(&wallet, pair.members[0].intent.transfer);

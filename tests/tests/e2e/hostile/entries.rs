@@ -13,7 +13,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{ANN, BEN, CAT, DAN, clock, evidence, key_of, public},
+    names::{ANN, BEN, CAT, DAN, any_failure, clock, evidence, key_of, public},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
@@ -164,7 +164,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
         ("vote-approval-of-failed-transfer", |f, c| {
             let (before, failed) = (f.head(), c.ask_and_approve(f));
             let text = f.approval_message(failed.proposal, BEN, Vote::Approve);
-            let (transfer, reason) = (failed.intent.transfer, "no".to_owned());
+            let (transfer, reason) = (failed.intent.transfer, any_failure());
             f.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
             let again = c.ask(f);
             vote(f, &again, BEN, None, Some(text));

@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{quorum, quorums, rule},
-    names::{ANN, BEN, INITIATOR, OLA, clock, public},
+    names::{ANN, BEN, INITIATOR, OLA, any_failure, clock, public},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
@@ -128,7 +128,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
             let f = &mut w.ledger;
             // Without an attempt no signer has to abstain.
             let transfer = c.ask_and_approve(f).intent.transfer;
-            let (reason, abstentions) = ("no".to_owned(), Vec::new());
+            let (reason, abstentions) = (any_failure(), Vec::new());
             f.run(Command::FailTransfer { transfer, reason, abstentions });
             transfer
         }),
@@ -222,7 +222,7 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     cluster.pays(&wallet);
 
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let quarantined = Quarantined { reason: "for the test".to_owned(), culprit: None };
+    let quarantined = Quarantined { reason: any_failure(), culprit: None };
     cluster.ledger.run(Command::QuarantineKey { key: wallet.key, quarantined });
     assert_response("time-key-in-quarantine", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&account);
@@ -380,7 +380,7 @@ fn a_long_push_is_written_to_disk_in_parts() {
         let signer = cluster.id(1);
         let report = cluster.report(signer);
         cluster.ledger.run(Command::ReachSigner { signer, report });
-        cluster.ledger.run(Command::LoseSigner { signer, reason: reason.clone() });
+        cluster.ledger.run(Command::LoseSigner { signer, reason: reason.clone().into() });
     }
     drop(cluster.reader(0));
     cluster.restart(0);

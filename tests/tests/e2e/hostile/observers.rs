@@ -18,6 +18,7 @@ use strongroom_domain::{
     key::Protocol,
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
     proposal::{CreditDiscrepancy, HoldDeposit, ProveReserves, Subject},
+    reasons,
     reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
     reserves::Proven,
     screening::ScreeningCheck,
@@ -304,7 +305,7 @@ fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Com
     let (transfer, _) = attempt_payment(&mut cluster.ledger, ether);
     cluster.sign(ether, transfer);
     let fee = Amount::new(FEE);
-    let reason = "it reverted".to_owned();
+    let reason = reasons::execution_reverted();
     let block = later_block();
     (transfer, Command::FailTransferOnChain { transfer, attempt: 1, block, fee, reason })
 }

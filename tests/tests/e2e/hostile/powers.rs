@@ -28,7 +28,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::quorum,
-    names::{ANN, BEN, CAT, INITIATOR, OLA, label},
+    names::{ANN, BEN, CAT, INITIATOR, OLA, any_failure, label},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
@@ -361,7 +361,7 @@ fn force_attempt(
 /// Writes that a transfer failed, but not that its hold ended.
 fn force_failure(ledger: &mut TestLedger, request: &TransferRequest, abstentions: Vec<Abstention>) {
     let transfer = request.intent.transfer;
-    let reason = "no".to_owned();
+    let reason = any_failure();
     let failed = Failed { reason: reason.clone(), abstentions: abstentions.clone() };
     let command = Command::FailTransfer { transfer, reason, abstentions };
     ledger.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));

@@ -7,7 +7,7 @@
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::{Command, Network};
-use strongroom_domain_testkit::names::clock;
+use strongroom_domain_testkit::names::{any_failure, clock};
 
 use super::cluster::Cluster;
 use super::desk::{OFFICERS, ask_restore, back_up, change, desk, done, refused};
@@ -79,7 +79,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     let restore = ["restore", "--key", &key_text];
     done(&desk(&cluster, 0, &restore, &[shards.line(1), shards.line(3)].concat()));
     cluster.signers[0].start();
-    let reason = "nobody came".to_owned();
+    let reason = any_failure();
     cluster.ledger.run(Command::FailKeyChange { key, reason });
 
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;

@@ -5,7 +5,7 @@
 use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, Failed, TransferEvent};
 use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
-use strongroom_domain_testkit::names::clock;
+use strongroom_domain_testkit::names::{any_failure, clock};
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
 use super::catalog::assert_response;
@@ -237,7 +237,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     cluster.pays(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
-    let failed = Failed { reason: "for the test".to_owned(), abstentions };
+    let failed = Failed { reason: any_failure(), abstentions };
     let Failed { reason, abstentions } = failed.clone();
     let command = Command::FailTransfer { transfer, reason, abstentions };
     let before = cluster.ledger.head().position;

@@ -5,7 +5,7 @@
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Bytes, Command, KeyId, Network};
 use strongroom_domain::{Refusal, protocol::SessionPurpose};
-use strongroom_domain_testkit::names::clock;
+use strongroom_domain_testkit::names::{any_failure, clock};
 
 use super::super::cluster::Cluster;
 use super::super::rounds::{PARTICIPANTS, ProtocolMessages};
@@ -13,7 +13,7 @@ use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
     fn give_up(&mut self, key: KeyId) {
-        let reason = "a participant was restarted".to_owned();
+        let reason = any_failure();
         self.ledger.run(Command::FailCeremony { key, reason });
     }
 

@@ -8,7 +8,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{SessionPurpose, SignerResponse},
 };
-use strongroom_domain_testkit::names::{INITIATOR, clock};
+use strongroom_domain_testkit::names::{INITIATOR, any_failure, clock};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
@@ -39,7 +39,7 @@ impl Cluster {
 
     /// Records that the change is repeated, and returns its new epoch.
     fn again(&mut self, key: KeyId, helpers: Vec<SignerId>) -> u32 {
-        let reason = "a participant was restarted".to_owned();
+        let reason = any_failure();
         self.ledger.run(Command::RetryKeyChange { key, helpers, reason });
         self.epoch_of(key)
     }

@@ -14,7 +14,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{INITIATOR, OLA, clock},
+    names::{INITIATOR, OLA, any_failure, clock},
 };
 use strongroom_sandbox::logged::events;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::FEE};
@@ -71,7 +71,7 @@ fn whole_life(cluster: &mut Cluster) -> TestWallet {
     let signer = cluster.id(HSM);
     let report = cluster.report(signer);
     cluster.ledger.run(Command::ReachSigner { signer, report });
-    cluster.ledger.run(Command::LoseSigner { signer, reason: "no response".to_owned() });
+    cluster.ledger.run(Command::LoseSigner { signer, reason: any_failure() });
     let quarantined = Quarantined { user: OLA, reason: "it was opened".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     frost.honest(&mut cluster.ledger);

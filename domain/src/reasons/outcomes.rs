@@ -1,0 +1,30 @@
+//! Why a proposal was voided, or a transfer, key ceremony or key change ended. Events store these.
+
+use crate::{Txid, UserId};
+
+crate::define_reasons! {
+    rejected_by_approvers() = "the approvers rejected the request";
+    canceled_by_initiator() = "the initiator canceled the request";
+    not_approved_in_time() = "the request expired before it reached its quorum";
+    approvers_no_longer_eligible() =
+        "too few of the request's approvers are still eligible to reach its quorum",
+        next "Submit the request again";
+    superseded_by_newer_policy() = "another policy took effect first";
+    policy_no_longer_fits_governance() =
+        "the policy is no longer valid under the current governance configuration",
+        next "Propose it again to see which check fails";
+
+    not_screened_in_time() = "the transfer did not pass compliance screening by its deadline";
+    stopped_by_security_officer(user: UserId, note: &str) =
+        "security officer {user} stopped the transfer: {note}";
+    canceled_on_chain() = "the transfer was canceled on chain";
+    confirmed_before_cancellation() = "the transfer confirmed before it could be canceled";
+    superseded_by_newer_cancellation() = "a newer cancellation of the transfer was approved";
+    all_attempts_expired() = "all of the transfer's transactions expired without confirming";
+    spent_by_foreign_transaction(txid: &Txid) =
+        "transaction {txid}, which was created outside Strongroom, used the transfer's UTXOs or \
+         account nonce";
+    execution_reverted() =
+        "the transaction is in a block but moved no funds, because the destination or token \
+         contract reverted it";
+}

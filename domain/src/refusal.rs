@@ -83,7 +83,7 @@ error_codes! {
     RoleMissing = "role-missing",
     /// The policy is malformed, or doesn't have the next version.
     PolicyInvalid = "policy-invalid",
-    /// A rule of the policy in force denies the request. The reason begins with the rule's id.
+    /// A rule of the policy in force denies the request. The reason names the rule.
     Policy = "policy",
     /// The destination is not on the allowlist.
     DestinationAllowlist = "destination-allowlist",

@@ -13,6 +13,7 @@ use strongroom_domain::{
         Quorums, Requirement, TimeSpan, parse_amount, places,
     },
     price::{Prices, Quote},
+    reason::ReasonRenderer,
     screening::ScreeningCheck,
     usage::{CountedRequest, Usage},
     wallet::Tier,
@@ -129,9 +130,15 @@ impl Example {
         let needs = self.needs.iter().map(|text| text.parse());
         let needs: Vec<Requirement> = needs.collect::<Result<_, _>>()?;
         let expected = Quorums::resolve(&needs, groups);
+        let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
         let verdicts = decision.verdicts.iter().map(|verdict| {
             let word = if verdict.passed { "passed" } else { "refused" };
-            format!("{} ({}) {word}: {}", verdict.rule, verdict.kind, verdict.reason)
+            format!(
+                "{} ({}) {word}: {}",
+                verdict.rule,
+                verdict.kind,
+                renderer.summary(&verdict.reason)
+            )
         });
         Ok(ExampleResult {
             name: self.name.clone(),

@@ -113,8 +113,8 @@ fn an_example_can_call_a_function() {
     let policy = read(&with_contracts(), 1).unwrap();
     for (call, verdict) in [
         ("call = 'deposit()'", "is on the allowlist"),
-        ("call = 'pause()'", "lacks this function"),
-        ("", "no plain payments"),
+        ("call = 'pause()'", "function is not on the allowlist"),
+        ("", "only for function calls"),
     ] {
         let text = format!(
             "schema = 1\n[[example]]\nname = 'wrap'\nasset = 'ethereum/eth'\namount = '1'\n\

@@ -4,7 +4,7 @@
 //! It is stored in the log with the transfer's request, whether the transfer was allowed or denied.
 
 use super::{EffectKind, Label, Quorums};
-use crate::{Amount, Refusal, Timestamp, screening::ScreeningCheck};
+use crate::{Amount, Reason, Refusal, Timestamp, reasons, screening::ScreeningCheck};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -18,10 +18,8 @@ pub struct RuleVerdict {
     pub kind: EffectKind,
     /// Whether the rule allows the transfer.
     pub passed: bool,
-    /// The values that the rule evaluated, by name.
-    pub inputs: BTreeMap<Label, String>,
-    /// A human-readable explanation of the verdict.
-    pub reason: String,
+    /// Why the rule allows or denies the transfer, with the values that it compared.
+    pub reason: Reason,
 }
 
 /// The value of a transfer in the policy's currency at the time of its request.
@@ -67,9 +65,10 @@ impl PolicyDecision {
     pub fn allowed(&self) -> Result<&Quorums, Refusal> {
         match self.verdicts.iter().find(|verdict| !verdict.passed) {
             None => Ok(&self.quorums),
-            Some(RuleVerdict { rule, kind, reason, .. }) => {
-                Err(Refusal::new(kind.refusal(), format!("{rule} ({kind}): {reason}")))
-            }
+            Some(RuleVerdict { rule, kind, reason, .. }) => Err(Refusal::new(
+                kind.refusal(),
+                reasons::denied_by_rule(rule, *kind, reason.clone()),
+            )),
         }
     }
 

@@ -20,4 +20,5 @@ macro_rules! catalog {
 catalog! {
     general,
     outcomes,
+    policy_verdicts,
 }

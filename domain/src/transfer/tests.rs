@@ -43,8 +43,7 @@ fn intent() -> Intent {
 pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested {
     let rule = "known".to_owned().try_into().expect("a label");
     let kind = EffectKind::Allowlist;
-    let inputs = [].into();
-    let reason = "reason".to_owned();
+    let reason = crate::reasons::function_not_allowlisted();
     let group = (6..8).map(|n| UserId(Uuid::from_u128(n))).collect();
     let quorums = Quorums(vec![Quorum { approvals: 2, group }]);
     Requested {
@@ -55,7 +54,7 @@ pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested 
         refills: None,
         decision: PolicyDecision {
             policy_version: 1,
-            verdicts: vec![RuleVerdict { rule, kind, passed, inputs, reason }],
+            verdicts: vec![RuleVerdict { rule, kind, passed, reason }],
             quorums: if passed { quorums } else { Quorums::default() },
             delay_s: 0,
             checks: [].into(),

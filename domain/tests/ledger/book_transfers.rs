@@ -25,6 +25,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
     proposal::{BookTransfer, ProveReserves, Subject},
+    reason::ReasonParam,
     reserves::Claims,
 };
 use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
@@ -451,7 +452,8 @@ fn a_velocity_limit_covers_book_transfers_within_its_window() {
     carry_out(&mut ledger, &sale("a", 600));
     let refusal = ledger.execute(propose(&ledger, &sale("b", 401))).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::Policy);
-    assert!(refusal.reason.contains("0.00001001 LTC"), "{refusal}");
+    let total = ReasonParam::Amount(LTC.amount(Amount::new(1_001)));
+    assert_eq!(refusal.reason.root_cause().param("total"), Some(&total));
     carry_out(&mut ledger, &sale("b", 400));
     // Other clients, other assets and withdrawals have limits of their own.
     carry_out(&mut ledger, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));

@@ -4,7 +4,7 @@
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
-    Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Timestamp,
+    Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Reason, Timestamp,
     approval_message::{self, Vote},
     decide,
     policy::{
@@ -13,6 +13,8 @@ use strongroom_domain::{
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
+    reason::ReasonParam,
+    reasons,
     transfer::{Refused, Requested, ReturnPurpose, Stopped, TransferEvent},
 };
 use uuid::Uuid;
@@ -52,15 +54,16 @@ fn requested(events: &[Event]) -> Requested {
     }
 }
 
-/// Asserts that the events record a refusal with `code` whose reason begins with `id`, the refusing
-/// rule's ID.
-pub(crate) fn refused_by(events: &[Event], code: ErrorCode, id: &str) {
+/// Asserts that the events record a refusal with `code` by the policy rule `id`, and returns its
+/// root cause.
+pub(crate) fn refused_by(events: &[Event], code: ErrorCode, id: &str) -> Reason {
     let [_, Event::Transfer(TransferEvent::Refused(Refused { code: refused_by, reason }))] = events
     else {
         panic!("{events:?}")
     };
     assert_eq!(*refused_by, code);
-    assert!(reason.starts_with(id), "{reason}");
+    assert_eq!(reason.param("rule"), Some(&ReasonParam::Text(id.to_owned())));
+    reason.root_cause().clone()
 }
 
 /// Builds the command with which a security officer tightens the policy immediately, without a
@@ -121,7 +124,7 @@ fn a_refusal_is_recorded_with_the_rule_that_refused() {
         asset: LTC,
         units: Amount::new(999),
     })]);
-    refused_by(&request_transfer(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
+    refused_by(&request_transfer(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day");
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.is_empty());
     // A refused request doesn't count.
@@ -145,11 +148,7 @@ fn the_amounts_tier_decides_the_quorum() {
     }
     ledger.approve(transfer_proposal(2), &[DAN]);
     assert_eq!(ledger.state.transfers[&transfer(2)].name(), "approved");
-    refused_by(
-        &request_transfer(&mut ledger, 3, 2_001),
-        ErrorCode::AmountTier,
-        "amounts (tiers): ",
-    );
+    refused_by(&request_transfer(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts");
 }
 
 /// Usage is counted in hourly buckets, so a request counts until its whole hour has left the
@@ -330,11 +329,7 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
             })
             .unwrap()
     };
-    refused_by(
-        &request_transfer(&mut ledger, 1),
-        ErrorCode::DestinationAllowlist,
-        "known (allowlist): ",
-    );
+    refused_by(&request_transfer(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known");
     ledger.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
     refused_by(&request_transfer(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
     ledger.now = in_force.plus_seconds(3_600);
@@ -366,22 +361,16 @@ fn up_to_a_cent() -> PolicyRule {
 #[test]
 fn a_rule_about_values_refuses_without_a_current_price() {
     let mut ledger = ledger_with_rules([up_to_a_cent()]);
-    refused_by(
-        &request_transfer(&mut ledger, 1, 1_000),
-        ErrorCode::AmountTier,
-        "small (tiers): there is no price",
-    );
+    let events = request_transfer(&mut ledger, 1, 1_000);
+    assert_eq!(refused_by(&events, ErrorCode::AmountTier, "small").code(), "price_unavailable");
     ledger.execute(quote(&ledger, 1)).unwrap();
     assert_eq!(
         requested(&request_transfer(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,
         Amount::new(1)
     );
     ledger.wait(3_601);
-    refused_by(
-        &request_transfer(&mut ledger, 3, 1_000),
-        ErrorCode::AmountTier,
-        "small (tiers): the price",
-    );
+    let events = request_transfer(&mut ledger, 3, 1_000);
+    assert_eq!(refused_by(&events, ErrorCode::AmountTier, "small").code(), "price_stale");
 }
 
 #[test]
@@ -406,8 +395,12 @@ fn a_forged_decision_is_refused() {
     let changes: [&dyn Fn(&mut Requested); 10] = [
         &|r| drop(r.decision.verdicts.pop()),
         &|r| r.decision.verdicts.swap(0, 1),
-        &|r| "because I say so".clone_into(&mut r.decision.verdicts[0].reason),
-        &|r| drop(r.decision.verdicts[0].inputs.insert(label("more"), "x".to_owned())),
+        &|r| r.decision.verdicts[0].reason = reasons::forbidden_by_policy(),
+        &|r| {
+            let approvals =
+                r.decision.verdicts.iter_mut().find(|verdict| verdict.rule == label("approvals"));
+            approvals.unwrap().reason = reasons::total_approvals(9);
+        },
         &|r| r.decision.quorums.0[0].approvals = 1,
         &|r| r.decision.delay_s = 1,
         &|r| r.decision.priced = None,

@@ -6,8 +6,9 @@
 
 use super::{Evaluation, RuleOutcome};
 use crate::{
-    WalletId,
+    Reason,
     policy::{EffectKind, Label, PolicyRule, Quorums, RuleVerdict},
+    reasons,
     wallet::destination_successor,
 };
 use std::collections::BTreeSet;
@@ -22,21 +23,15 @@ pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] = [
     EffectKind::MakerNotChecker,
 ];
 
-/// Returns the verdict reason for a refill, a transfer to our own `wallet`, which is exempt from
-/// rules about the payee.
-pub(in crate::policy) fn refill_reason(wallet: WalletId) -> String {
-    format!("it refills our wallet {wallet}")
-}
-
 impl Evaluation<'_> {
     /// Describes the destination if it is our own address and so needs no allowlist entry. Signers
     /// re-derive that address to verify it.
-    pub(in crate::policy) fn own_address(&self) -> Option<String> {
+    pub(in crate::policy) fn own_address(&self) -> Option<Reason> {
         if let Some(wallet) = self.case.refills {
-            return Some(refill_reason(wallet));
+            return Some(reasons::refills_own_wallet(wallet));
         }
         destination_successor(self.case.facts.wallets, self.case.intent)
-            .map(|_| "it is the account's own address in the successor of the wallet".to_owned())
+            .map(|_| reasons::own_address_in_successor())
     }
 
     fn allowlist_outcome(&self) -> RuleOutcome {
@@ -44,26 +39,21 @@ impl Evaluation<'_> {
         let functions = self.policy.functions(intent.network, &intent.destination);
         match &intent.call {
             Some(call) if !functions.contains(&call.function) => {
-                return RuleOutcome::refuse(
-                    "the allowlist lacks this function: a quorum must add it first",
-                );
+                return RuleOutcome::refuse(reasons::function_not_allowlisted());
             }
             None if !functions.is_empty() => {
-                return RuleOutcome::refuse(
-                    "this contract gets no plain payments: call one of its functions",
-                );
+                return RuleOutcome::refuse(reasons::destination_requires_call());
             }
             Some(_) | None => {}
         }
         match self.listed.map(|listed| &listed.label) {
-            Some(label) => {
-                RuleOutcome::pass("the destination is on the allowlist").with_input("label", label)
-            }
+            Some(label) => RuleOutcome::pass(reasons::destination_allowlisted(label)),
             None => match self.own_address() {
                 Some(description) => RuleOutcome::pass(description),
-                None => RuleOutcome::refuse(
-                    "the destination is not on the allowlist: a quorum must add it first",
-                ),
+                None => RuleOutcome::refuse(reasons::destination_not_allowlisted(
+                    &intent.destination,
+                    intent.network,
+                )),
             },
         }
     }
@@ -83,11 +73,11 @@ impl Evaluation<'_> {
         let tokens = &self.policy.tokens;
         let asset = self.case.intent.asset;
         let permit = if !asset.is_native() && tokens.get(asset).is_none_or(|token| token.closed) {
-            RuleOutcome::refuse(format!("the policy doesn't admit {asset}, or has closed it"))
+            RuleOutcome::refuse(reasons::token_not_transferable(asset))
         } else if has_rule(EffectKind::Permit) {
-            RuleOutcome::pass("a rule permits it")
+            RuleOutcome::pass(reasons::permitted())
         } else {
-            RuleOutcome::refuse("no rule permits it: one must say that this may be paid at all")
+            RuleOutcome::refuse(reasons::no_permit_rule())
         };
         let limits_all_fees = |verdict: &RuleVerdict| {
             let is_rule = |rule: &&PolicyRule| rule.id == verdict.rule;
@@ -96,25 +86,20 @@ impl Evaluation<'_> {
                 && rule.is_some_and(|rule| self.policy.is_for_all_classes(&rule.scope))
         };
         let max_fee = if verdicts.iter().any(limits_all_fees) {
-            RuleOutcome::pass("a rule limits the fee")
+            RuleOutcome::pass(reasons::fee_limited())
         } else if has_rule(EffectKind::MaxFee) {
-            RuleOutcome::refuse("only rules for some classes of clients limit the fee")
+            RuleOutcome::refuse(reasons::fee_limited_only_by_class())
         } else {
-            RuleOutcome::refuse("no rule limits what may be offered to the network")
+            RuleOutcome::refuse(reasons::no_max_fee_rule())
         };
-        let approvals = match (quorums.check(), quorums_for_all_classes.check()) {
-            (Ok(()), Ok(())) => RuleOutcome::pass(describe(quorums)),
-            (Err(refusal), _) => RuleOutcome::refuse(refusal.reason),
-            (Ok(()), Err(refusal)) => {
-                let reason = refusal.reason;
-                RuleOutcome::refuse(format!("without rules for some classes of clients: {reason}"))
-            }
-        };
+        let approvals = approvals_outcome(quorums, quorums_for_all_classes, verdicts);
         let initiator = BTreeSet::from([self.case.initiator]);
         let maker_not_checker = if quorums.reachable_without(&initiator) {
-            RuleOutcome::pass("enough others can approve it")
+            RuleOutcome::pass(reasons::enough_other_approvers())
+        } else if quorums.0.is_empty() {
+            RuleOutcome::refuse(reasons::no_approval_rule())
         } else {
-            RuleOutcome::refuse("without the one who asks, too few can approve it")
+            RuleOutcome::refuse(reasons::too_few_other_approvers())
         };
         let responses = [
             (EffectKind::Permit, permit),
@@ -132,7 +117,30 @@ impl Evaluation<'_> {
     }
 }
 
-fn describe(quorums: &Quorums) -> String {
-    let parts = quorums.0.iter().map(|part| format!("{} of {}", part.approvals, part.group.len()));
-    format!("{} must approve", parts.collect::<Vec<_>>().join(" and "))
+/// Checks that the rules require a valid quorum, even without those for specific client classes.
+fn approvals_outcome(
+    quorums: &Quorums,
+    quorums_for_all_classes: &Quorums,
+    verdicts: &[RuleVerdict],
+) -> RuleOutcome {
+    if quorums.0.is_empty() {
+        // A rule that denies a transfer contributes no approvals. Repeat its reason, because the
+        // caller may see only this verdict.
+        let denial = verdicts
+            .iter()
+            .filter(|verdict| !verdict.passed)
+            .filter(|verdict| matches!(verdict.kind, EffectKind::Approvals | EffectKind::Tiers))
+            .min_by_key(|verdict| &verdict.rule);
+        return RuleOutcome::refuse(match denial {
+            Some(denial) => reasons::approval_rule_inapplicable(denial.reason.clone()),
+            None => reasons::no_approval_rule(),
+        });
+    }
+    match (quorums.check(), quorums_for_all_classes.check()) {
+        (Ok(()), Ok(())) => RuleOutcome::pass(reasons::total_approvals(quorums.approvals())),
+        (Err(refusal), _) => RuleOutcome::refuse(refusal.reason),
+        (Ok(()), Err(refusal)) => {
+            RuleOutcome::refuse(reasons::quorum_depends_on_class(refusal.reason))
+        }
+    }
 }

@@ -8,12 +8,13 @@
 mod always;
 mod value;
 
-pub(super) use always::{BUILT_IN_RULES, refill_reason};
+pub(super) use always::BUILT_IN_RULES;
 
 use super::{
     Cleared, Destination, EffectKind, Label, Policy, PolicyDecision, PolicyInput, PolicyRule,
     Quorums, Requirement, RuleVerdict, Scope, Threshold, Valuation,
 };
+use crate::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
@@ -22,8 +23,7 @@ mod tests;
 /// The result of evaluating one rule, including what it requires if it passes.
 pub(crate) struct RuleOutcome {
     pub(super) passed: bool,
-    pub(super) reason: String,
-    pub(super) inputs: BTreeMap<Label, String>,
+    pub(super) reason: Reason,
     /// The approvals that the rule requires.
     pub(super) require: Vec<Requirement>,
     /// The time lock that the rule requires, in seconds.
@@ -33,33 +33,21 @@ pub(crate) struct RuleOutcome {
 }
 
 impl RuleOutcome {
-    pub(super) fn new(passed: bool, reason: impl Into<String>) -> Self {
-        let reason = reason.into();
-        let inputs = BTreeMap::new();
-        let require = Vec::new();
-        Self { passed, reason, inputs, require, delay_s: 0, cleared: None }
+    fn new(passed: bool, reason: Reason) -> Self {
+        Self { passed, reason, require: Vec::new(), delay_s: 0, cleared: None }
     }
 
-    pub(super) fn pass(reason: impl Into<String>) -> Self {
+    pub(super) fn pass(reason: Reason) -> Self {
         Self::new(true, reason)
     }
 
-    pub(super) fn refuse(reason: impl Into<String>) -> Self {
+    pub(super) fn refuse(reason: Reason) -> Self {
         Self::new(false, reason)
     }
 
-    /// Records a value that the rule evaluated. A `name` that is not a valid label is a bug, and
-    /// the input is dropped.
-    pub(super) fn with_input(mut self, name: &str, value: &impl ToString) -> Self {
-        if let Ok(name) = Label::try_from(name.to_owned()) {
-            self.inputs.insert(name, value.to_string());
-        }
-        self
-    }
-
     fn verdict(self, rule: Label, kind: EffectKind) -> RuleVerdict {
-        let Self { passed, reason, inputs, .. } = self;
-        RuleVerdict { rule, kind, passed, inputs, reason }
+        let Self { passed, reason, .. } = self;
+        RuleVerdict { rule, kind, passed, reason }
     }
 }
 
@@ -70,7 +58,7 @@ pub(crate) struct Evaluation<'a> {
     /// The destination's allowlist entry, if it has one.
     pub(super) listed: Option<&'a Destination>,
     /// The transfer's value, or the reason why it is unknown.
-    pub(super) priced: Result<Valuation, String>,
+    pub(super) priced: Result<Valuation, Reason>,
 }
 
 impl Policy {
@@ -137,7 +125,7 @@ impl Evaluation<'_> {
 
     /// Whether the transfer is in `scope`. If that depends on its value and the value is unknown,
     /// the error gives the reason.
-    fn is_in(&self, scope: &Scope) -> Result<bool, String> {
+    fn is_in(&self, scope: &Scope) -> Result<bool, Reason> {
         let case = self.case;
         let intent = self.case.intent;
         let paid = intent.asset.without_item();

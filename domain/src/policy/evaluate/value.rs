@@ -4,18 +4,20 @@
 //! unit of the asset. A price older than the source's `max_age_s` is never used.
 
 use crate::{
-    Amount, Asset, Timestamp,
-    policy::{Policy, PolicyInput, Valuation},
+    Amount, Asset, Reason, Timestamp,
+    policy::{Policy, PolicyInput, TimeSpan, Valuation},
     price::Prices,
+    reason::{FiatAmount, ReasonParam},
+    reasons,
 };
 
 impl Policy {
     /// Values a transfer at the price recorded by its first evaluation, or else at the latest
     /// price. The error explains why there is no value.
-    pub(super) fn priced(&self, case: &PolicyInput<'_>) -> Result<Valuation, String> {
+    pub(super) fn priced(&self, case: &PolicyInput<'_>) -> Result<Valuation, Reason> {
         let asset = case.intent.asset;
         let Some(source) = &self.prices else {
-            return Err("the policy names no source of prices".to_owned());
+            return Err(reasons::no_price_source());
         };
         let recorded = case.priced.filter(|priced| priced.currency == source.currency);
         let (minor_units, at) = match recorded {
@@ -25,7 +27,7 @@ impl Policy {
         check_age(asset, at, case.at, source.max_age_s)?;
         let value = self
             .value(asset, case.intent.amount, minor_units)
-            .ok_or_else(|| format!("the value of {} {asset} passes 2^128", case.intent.amount))?;
+            .ok_or_else(|| reasons::value_overflow(asset.amount(case.intent.amount)))?;
         Ok(Valuation { currency: source.currency.clone(), minor_units, at, value })
     }
 
@@ -50,16 +52,34 @@ impl Policy {
         asset: Asset,
         prices: &Prices,
         now: Timestamp,
-    ) -> Result<(Amount, Timestamp), String> {
+    ) -> Result<(Amount, Timestamp), Reason> {
         let Some(source) = &self.prices else {
-            return Err("the policy names no source of prices".to_owned());
+            return Err(reasons::no_price_source());
         };
         let newest = prices.get(asset).filter(|quote| quote.currency == source.currency);
         let Some(quote) = newest else {
-            return Err(format!("there is no price of {asset} in {}", source.currency));
+            return Err(reasons::price_unavailable(asset, &source.currency));
         };
         check_age(asset, quote.at, now, source.max_age_s)?;
         Ok((quote.minor_units, quote.at))
+    }
+
+    /// Pairs a quantity with its unit for a reason: base units of `asset`, or else minor units of
+    /// the reference currency.
+    pub(in crate::policy) fn quantity_param(
+        &self,
+        quantity: Amount,
+        asset: Option<Asset>,
+    ) -> ReasonParam {
+        match (asset, &self.prices) {
+            (Some(asset), _) => ReasonParam::Amount(asset.amount(quantity)),
+            (None, Some(source)) => ReasonParam::Fiat(FiatAmount {
+                minor_units: quantity,
+                currency: source.currency.clone(),
+            }),
+            // Unreachable: without a price source, a rule fails before it compares values.
+            (None, None) => ReasonParam::Text(quantity.to_string()),
+        }
     }
 
     /// Returns the value of `amount` base units in minor units, rounded up, at a price of
@@ -87,9 +107,9 @@ fn check_age(
     priced_at: Timestamp,
     now: Timestamp,
     max_age_s: u64,
-) -> Result<(), String> {
+) -> Result<(), Reason> {
     if priced_at.plus_seconds(max_age_s) >= now {
         return Ok(());
     }
-    Err(format!("the price of {asset} is of {priced_at}, older than {max_age_s} s: it is no price"))
+    Err(reasons::price_stale(asset, priced_at, TimeSpan(max_age_s)))
 }

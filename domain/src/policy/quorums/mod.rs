@@ -5,7 +5,11 @@
 //! members at that time.
 
 use super::{Label, QuantityError};
-use crate::{ErrorCode, Refusal, UserId};
+use crate::{
+    ErrorCode, Refusal, UserId,
+    reason::{IntoReasonParam, ReasonParam},
+    reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,6 +35,12 @@ pub struct Requirement {
 impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.approvals, self.group)
+    }
+}
+
+impl IntoReasonParam for Requirement {
+    fn into_param(self) -> ReasonParam {
+        self.to_string().into_param()
     }
 }
 
@@ -102,21 +112,15 @@ impl Quorums {
             let needed = usize::from(part.approvals);
             let users = part.group.len();
             if needed == 0 || !GROUP_SIZE.contains(&users) || needed > users {
-                return ErrorCode::PolicyInvalid.refuse(format!(
-                    "a part of a quorum is 2 to 10 users, of whom 1 or more must approve; this \
-                     one asks {needed} of {users}"
-                ));
+                return ErrorCode::PolicyInvalid
+                    .refuse(reasons::quorum_group_invalid(needed, users));
             }
         }
         if self.approvals() < MIN_APPROVALS {
-            return ErrorCode::PolicyInvalid.refuse(format!(
-                "two users or more must approve; this asks {} of them",
-                self.approvals()
-            ));
+            return ErrorCode::PolicyInvalid.refuse(reasons::quorum_too_small(self.approvals()));
         }
         if !self.reachable_without(&BTreeSet::new()) {
-            let reason = "the groups have too few users to meet it together";
-            return ErrorCode::PolicyInvalid.refuse(reason);
+            return ErrorCode::PolicyInvalid.refuse(reasons::quorum_groups_overlap());
         }
         Ok(())
     }

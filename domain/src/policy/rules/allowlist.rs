@@ -29,9 +29,7 @@ impl RuleKind for Allowlist {
         let Some(listed) = transfer.listed else {
             return Some(match transfer.own_address() {
                 Some(description) => RuleOutcome::pass(description),
-                None => {
-                    RuleOutcome::refuse(format!("{address} on {network} is not on the allowlist"))
-                }
+                None => RuleOutcome::refuse(reasons::destination_not_allowlisted(address, network)),
             });
         };
         let label = &listed.label;
@@ -39,17 +37,20 @@ impl RuleKind for Allowlist {
         let Some(since) = dates.and_then(|addresses| addresses.get(&listed.address)) else {
             // The linter and dry runs evaluate a policy before it is in force, when a new
             // destination has no date yet.
-            let reason = format!("{label} would be new on the allowlist");
-            return Some(RuleOutcome::new(self.cooling_off_s == 0, reason));
+            return Some(match self.cooling_off_s {
+                0 => RuleOutcome::pass(reasons::destination_allowlisted(label)),
+                seconds => RuleOutcome::refuse(reasons::destination_would_cool_off(
+                    label,
+                    TimeSpan(seconds),
+                )),
+            });
         };
         let until = since.plus_seconds(self.cooling_off_s);
-        let reason = if case.at >= until {
-            format!("{label} is on the allowlist and has cooled off")
+        Some(if case.at >= until {
+            RuleOutcome::pass(reasons::destination_cooled_off(label))
         } else {
-            format!("{label} is on the allowlist since {since}, and cools off until {until}")
-        };
-        let outcome = RuleOutcome::new(case.at >= until, reason);
-        Some(outcome.with_input("label", label).with_input("since", since))
+            RuleOutcome::refuse(reasons::destination_cooling_off(label, *since, until))
+        })
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

@@ -19,12 +19,12 @@ pub struct Approvals {
 
 impl RuleKind for Approvals {
     fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        let reason = format!("{} must approve", describe(&self.require, "nobody more"));
+        let reason = reasons::requires_approvals(&self.require);
         Some(RuleOutcome { require: self.require.clone(), ..RuleOutcome::pass(reason) })
     }
 
     fn text(&self, _: &Tokens) -> Phrase {
-        phrase!("needs {}", describe(&self.require, "nobody"))
+        phrase!("needs {}", describe(&self.require))
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -60,9 +60,9 @@ pub(super) fn read_requirements(texts: &[String]) -> Result<Vec<Requirement>, Qu
     texts.iter().map(|text| text.parse()).collect()
 }
 
-/// Joins the requirements with "and", or returns `if_empty` if there are none.
-pub(super) fn describe(require: &[Requirement], if_empty: &'static str) -> Phrase {
-    Phrase::join(" and ", require).or(if_empty)
+/// Describes the requirements for an approval message.
+pub(super) fn describe(require: &[Requirement]) -> Phrase {
+    Phrase::join(" and ", require).or("nobody")
 }
 
 /// Checks that each group appears once and must give 1 to 10 approvals.
@@ -133,6 +133,8 @@ mod tests {
         let mut nobody = policy([]);
         nobody.rules.remove(1);
         assert_eq!(input.refused(&nobody), ["approvals", "maker-not-checker"]);
+        let denial = input.ask(&nobody).allowed().unwrap_err().reason;
+        assert_eq!(denial.cause(), Some(&crate::reasons::no_approval_rule()));
         nobody.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
         input.is_refused(&nobody, "approvals");
         let unknown = rule("x-ghosts", Approvals { require: vec![ask(2, "ghosts")] });

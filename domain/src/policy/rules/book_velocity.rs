@@ -4,7 +4,7 @@
 //! Book transfers are counted separately from withdrawals, because a day's trading volume is far
 //! larger than a day's withdrawals.
 
-use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
+use super::{EffectKind, LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
     ClientId, ErrorCode, State, Timestamp, TransferId, UserId, policy::evaluate::fits_optional,
     usage::VelocityGroup,
@@ -140,9 +140,12 @@ impl Policy {
                     .filter(|(asset, sum)| is_counted(*asset) && !sum.is_zero())
                     .chain(amounts);
                 if let Err(reason) = self.check_sum(state, limit, all, now) {
-                    let group_suffix = group_suffix(&group);
-                    return ErrorCode::Policy
-                        .refuse(format!("{id} (book-velocity){group_suffix}: {reason}"));
+                    let cause = for_group(&group, reason);
+                    return ErrorCode::Policy.refuse(reasons::denied_by_rule(
+                        id,
+                        EffectKind::BookVelocity,
+                        cause,
+                    ));
                 }
             }
         }
@@ -157,7 +160,7 @@ impl Policy {
         limit: &Velocity,
         debits: impl Iterator<Item = (Asset, Amount)>,
         now: Timestamp,
-    ) -> Result<(), String> {
+    ) -> Result<(), Reason> {
         let (max, asset) = match limit.max {
             VelocityLimit::Amount { asset, units } => (units, Some(asset)),
             VelocityLimit::Value { minor_units } => (minor_units, None),
@@ -177,23 +180,17 @@ impl Policy {
         if sum <= max {
             return Ok(());
         }
-        let [sum, max] = [sum, max].map(|amount| match asset {
-            Some(asset) => self.tokens.display_amount(amount, asset),
-            None => VelocityLimit::Value { minor_units: amount }.write(self),
-        });
-        let window = duration(limit.window_s);
-        Err(format!("book transfers would debit {sum} within {window}, and the limit is {max}"))
+        let [sum, max] = [sum, max].map(|amount| self.quantity_param(amount, asset));
+        Err(reasons::book_velocity_limit_exceeded(sum, TimeSpan(limit.window_s), max))
     }
 }
 
-/// Returns the part of a refusal that names the client or initiator whose limit was exceeded.
-fn group_suffix(group: &VelocityGroup) -> String {
+/// Wraps `cause` in a reason that names the client or initiator whose limit was checked.
+fn for_group(group: &VelocityGroup, cause: Reason) -> Reason {
     match group {
-        VelocityGroup::Client(client) => format!(", for client {client}"),
-        VelocityGroup::Initiator(initiator) => format!(", for initiator {initiator}"),
-        VelocityGroup::Wallet(_) | VelocityGroup::Destination(..) | VelocityGroup::All => {
-            String::new()
-        }
+        VelocityGroup::Client(client) => reasons::limit_for_client(*client, cause),
+        VelocityGroup::Initiator(initiator) => reasons::limit_for_initiator(*initiator, cause),
+        VelocityGroup::Wallet(_) | VelocityGroup::Destination(..) | VelocityGroup::All => cause,
     }
 }
 

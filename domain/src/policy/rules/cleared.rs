@@ -9,10 +9,7 @@ use super::prelude::*;
 use crate::{
     ClientId, WalletId,
     deposit::DepositSeen,
-    policy::{
-        Threshold,
-        evaluate::{fits_optional, refill_reason},
-    },
+    policy::{Threshold, evaluate::fits_optional},
     price::Prices,
     screening::ScreeningCheck,
     wallet::ActiveWallet,
@@ -47,9 +44,9 @@ impl RuleKind for Cleared {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         // A refill goes to another of our wallets, so there is no counterparty to screen.
         if let Some(wallet) = transfer.case.refills {
-            return Some(RuleOutcome::pass(refill_reason(wallet)));
+            return Some(RuleOutcome::pass(reasons::refills_own_wallet(wallet)));
         }
-        let reason = format!("it waits until compliance has cleared it ({})", self.check);
+        let reason = reasons::requires_screening(&self.check);
         Some(RuleOutcome { cleared: Some(self.clone()), ..RuleOutcome::pass(reason) })
     }
 

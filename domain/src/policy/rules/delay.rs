@@ -14,7 +14,7 @@ pub struct Delay {
 impl RuleKind for Delay {
     fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let seconds = self.seconds;
-        let reason = format!("it waits {seconds} s after it was approved");
+        let reason = reasons::requires_delay(TimeSpan(seconds));
         Some(RuleOutcome { delay_s: seconds, ..RuleOutcome::pass(reason) })
     }
 
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn the_log_stores_the_reason_of_a_delay() {
         let verdict = TestTransfer::new().verdict(&with_delay(60), "x-delay");
-        let stored = r#"{"rule":"x-delay","kind":"delay","passed":true,"inputs":{},"reason":"it waits 60 s after it was approved"}"#;
+        let stored = r#"{"rule":"x-delay","kind":"delay","passed":true,"reason":{"code":"requires_delay","params":{"delay":{"seconds":60}}}}"#;
         assert_eq!(verdict, stored);
     }
 

@@ -6,7 +6,7 @@ pub(super) struct Forbid;
 
 impl RuleKind for Forbid {
     fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        Some(RuleOutcome::refuse("the policy forbids it"))
+        Some(RuleOutcome::refuse(reasons::forbidden_by_policy()))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

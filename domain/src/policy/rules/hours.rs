@@ -55,15 +55,13 @@ impl RuleKind for Hours {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let at = transfer.case.at;
         let (day, minute) = day_and_minute(at);
-        let reason = format!(
-            "asked for on {} at {}, the rule allows {} from {} to {} UTC",
-            day.name(),
-            MinuteOfDay(minute),
-            names(&self.days).to_string().to_lowercase(),
-            MinuteOfDay(self.from_minute),
-            MinuteOfDay(self.to_minute)
-        );
-        Some(RuleOutcome::new(self.is_open(day, minute), reason).with_input("at", &at))
+        if self.is_open(day, minute) {
+            return Some(RuleOutcome::pass(reasons::within_allowed_hours()));
+        }
+        let days = self.days.iter().map(|day| day.name()).collect();
+        let [from, to] =
+            [self.from_minute, self.to_minute].map(|minute| MinuteOfDay(minute).to_string());
+        Some(RuleOutcome::refuse(reasons::outside_allowed_hours(at, day.name(), days, &from, &to)))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

@@ -9,7 +9,7 @@ pub(super) struct MakerNotChecker;
 
 impl RuleKind for MakerNotChecker {
     fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        Some(RuleOutcome::pass("whoever asks does not approve: it holds always"))
+        Some(RuleOutcome::pass(reasons::maker_checker_enforced()))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

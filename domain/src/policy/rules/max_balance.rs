@@ -42,11 +42,13 @@ impl RuleKind for MaxBalance {
         if intent.asset.without_item() != *asset || intent.wallet == self.colder {
             return None;
         }
-        let amount = intent.amount;
-        let wallet = intent.wallet;
-        let reason =
-            format!("{amount} of {asset}; the wallet {wallet} may hold, and therefore pay, {max}");
-        Some(RuleOutcome::new(amount <= *max, reason).with_input("amount", &amount))
+        let limit = asset.amount(*max);
+        Some(if intent.amount <= *max {
+            RuleOutcome::pass(reasons::within_max_balance(limit))
+        } else {
+            let amount = asset.amount(intent.amount);
+            RuleOutcome::refuse(reasons::amount_above_max_balance(amount, intent.wallet, limit))
+        })
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

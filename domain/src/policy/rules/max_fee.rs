@@ -28,9 +28,12 @@ impl RuleKind for MaxFee {
         if intent.network().native_asset() != *asset {
             return None;
         }
-        let max_fee = intent.max_fee;
-        let reason = format!("max fee {max_fee} of {asset}, the rule allows {max}");
-        Some(RuleOutcome::new(max_fee <= *max, reason).with_input("max-fee", &max_fee))
+        let limit = asset.amount(*max);
+        Some(if intent.max_fee <= *max {
+            RuleOutcome::pass(reasons::within_fee_limit(limit))
+        } else {
+            RuleOutcome::refuse(reasons::fee_limit_exceeded(asset.amount(intent.max_fee), limit))
+        })
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

@@ -40,12 +40,13 @@ use std::fmt;
 mod prelude {
     pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
-        Amount, Asset, Network, Refusal, Tokens, WalletId,
+        Amount, Asset, Network, Reason, Refusal, Tokens, WalletId,
         approval_message::{Phrase, duration, phrase},
         policy::{
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
             RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
+        reasons,
         wallet::Tier,
     };
     pub(super) use serde::{Deserialize, Serialize};
@@ -59,7 +60,8 @@ pub(crate) trait RuleKind {
     /// for example because it limits another asset.
     ///
     /// If an input such as a price is missing, the rule must fail closed. The log stores the
-    /// outcome, so the wording of its reason is part of the log format.
+    /// outcome with every request, so its reason's code and parameters are part of the log format.
+    /// Keep a passing reason small, by omitting values that the request itself records.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome>;
 
     /// Returns the description that approvers read before they sign the policy.

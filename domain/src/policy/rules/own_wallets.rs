@@ -4,15 +4,14 @@
 //! The receiving wallet doesn't need an allowlist entry.
 
 use super::prelude::*;
-use crate::policy::evaluate::refill_reason;
 
 pub(super) struct OwnWallets;
 
 impl RuleKind for OwnWallets {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         Some(match transfer.case.refills {
-            Some(wallet) => RuleOutcome::pass(refill_reason(wallet)),
-            None => RuleOutcome::refuse("this wallet only refills our other wallets"),
+            Some(wallet) => RuleOutcome::pass(reasons::refills_own_wallet(wallet)),
+            None => RuleOutcome::refuse(reasons::wallet_only_refills()),
         })
     }
 

@@ -10,9 +10,8 @@ use lint::{assets, overlap};
 pub(super) struct Permit;
 
 impl RuleKind for Permit {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        let asset = transfer.case.intent.asset;
-        Some(RuleOutcome::pass(format!("{asset} may be paid")).with_input("asset", &asset))
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
+        Some(RuleOutcome::pass(reasons::permitted()))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

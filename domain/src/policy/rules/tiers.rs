@@ -66,30 +66,26 @@ impl RuleKind for Tiers {
     /// Applies the lowest tier that covers the amount.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let intent = transfer.case.intent;
-        let (measured, unit) = match self.measure {
-            Measure::AssetAmount(asset) if asset == intent.asset.without_item() => {
-                (intent.amount, format!("base units of {asset}"))
-            }
+        let measured = match self.measure {
+            Measure::AssetAmount(asset) if asset == intent.asset.without_item() => intent.amount,
             Measure::AssetAmount(_) => return None,
             Measure::ReferenceValue => match &transfer.priced {
-                Ok(priced) => (priced.value, format!("minor units of {}", priced.currency)),
+                Ok(priced) => priced.value,
                 Err(reason) => return Some(RuleOutcome::refuse(reason.clone())),
             },
         };
-        let outcome = match self.tier(measured) {
-            None => RuleOutcome::refuse(format!("{measured} {unit} is above every tier")),
-            Some(ApprovalTier { up_to, require, delay_s }) => {
-                let reason = format!(
-                    "{measured} {unit} is within the tier up to {up_to}: {} must approve, and it \
-                     waits {delay_s} s",
-                    describe(require, "nobody more")
-                );
-                let require = require.clone();
-                let outcome = RuleOutcome::pass(reason).with_input("tier", up_to);
-                RuleOutcome { require, delay_s: *delay_s, ..outcome }
-            }
+        let with_unit = |quantity| transfer.policy.quantity_param(quantity, self.only_asset());
+        let Some(ApprovalTier { up_to, require, delay_s }) = self.tier(measured) else {
+            let limit = self.tiers.iter().map(|tier| tier.up_to).max().unwrap_or_default();
+            let reason = reasons::above_highest_tier(with_unit(measured), with_unit(limit));
+            return Some(RuleOutcome::refuse(reason));
         };
-        Some(outcome.with_input("measured", &measured))
+        let reason = reasons::within_tier(with_unit(*up_to), require, TimeSpan(*delay_s));
+        Some(RuleOutcome {
+            require: require.clone(),
+            delay_s: *delay_s,
+            ..RuleOutcome::pass(reason)
+        })
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
@@ -99,7 +95,7 @@ impl RuleKind for Tiers {
                 Measure::ReferenceValue => phrase!("a value of {} minor units", up_to),
             };
             let waits = (*delay_s > 0).then(|| phrase!(" and waits {}", duration(*delay_s)));
-            phrase!("up to {} needs {}{}", limit, describe(require, "nobody"), waits)
+            phrase!("up to {} needs {}{}", limit, describe(require), waits)
         };
         let asset = self.only_asset().map(|asset| phrase!("; the tiers are for {}", asset));
         phrase!("{}; more is refused{}", Phrase::join(", ", self.tiers.iter().map(tier)), asset)
@@ -220,6 +216,16 @@ mod tests {
         input.intent.network = input.intent.asset.network();
         input.intent.destination = address("0xexchange");
         input.passes(&tiered);
+    }
+
+    #[test]
+    fn a_denial_for_lack_of_approvals_names_the_exceeded_tier() {
+        let tiers = vec![tier(99, 2, "board", 0)];
+        let mut tiered = policy([]);
+        tiered.rules[1] = rule("x-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers });
+        let denial = TestTransfer::new().ask(&tiered).allowed().unwrap_err().reason;
+        assert_eq!(denial.cause().unwrap().code(), "approval_rule_inapplicable");
+        assert_eq!(denial.root_cause().code(), "above_highest_tier");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::{
     Timestamp, TransferId,
     clients::Clients,
     policy::evaluate::fits_optional,
+    reason::{IntoReasonParam, ReasonParam},
     usage::{Tally, Usage, VelocityGroup},
     wallet::Wallet,
 };
@@ -103,43 +104,28 @@ impl RuleKind for Velocity {
             .within(&group, case.at, window_s, intent.transfer)
             .chain(counted_late)
             .filter(|(asset, _)| scope.counts(*asset));
-        let (before, own, limit, unit) = match max {
+        let (before, own, limit) = match max {
             VelocityLimit::Amount { asset, .. } if asset != intent.asset.without_item() => {
                 return None;
             }
-            VelocityLimit::Amount { asset, units } => {
-                (total(sums, max), intent.amount, units, format!("base units of {asset}"))
-            }
+            VelocityLimit::Amount { units, .. } => (total(sums, max), intent.amount, units),
             VelocityLimit::Count { transfers } => {
                 let limit = Amount::new(u128::from(transfers));
-                (total(sums, max), Amount::new(1), limit, "transfers".to_owned())
+                (total(sums, max), Amount::new(1), limit)
             }
             VelocityLimit::Value { minor_units } => {
                 let values = transfer.priced.as_ref().map_err(Clone::clone);
                 match values.and_then(|own| Ok((own, total_value(transfer, sums)?))) {
                     Err(reason) => return Some(RuleOutcome::refuse(reason)),
-                    Ok((own, before)) => {
-                        (before, own.value, minor_units, format!("minor units of {}", own.currency))
-                    }
+                    Ok((own, before)) => (before, own.value, minor_units),
                 }
             }
         };
-        let with_this = before.saturating_add(own);
-        let reason = format!(
-            "{with_this} {unit} within {window_s} s, this one counted; the rule allows {limit}"
-        );
-        let outcome = RuleOutcome::new(with_this <= limit, reason);
-        Some(outcome.with_input("before", &before).with_input("with", &with_this))
+        Some(self.outcome(transfer.policy, before.saturating_add(own), limit))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
-        let per = match self.per {
-            LimitPer::Wallet => "wallet",
-            LimitPer::Client => "client",
-            LimitPer::Destination => "destination",
-            LimitPer::Initiator => "initiator",
-            LimitPer::All => "institution",
-        };
+        let per = self.per.noun();
         let window = duration(self.window_s);
         phrase!("within {}, per {}, at most {}", window, per, self.max.text(tokens))
     }
@@ -197,6 +183,49 @@ impl RuleParameters for Velocity {
     }
 }
 
+impl Velocity {
+    /// Compares `total`, which includes the transfer being evaluated, with the limit.
+    fn outcome(&self, policy: &Policy, total: Amount, limit: Amount) -> RuleOutcome {
+        let param = |quantity: Amount| match self.max {
+            VelocityLimit::Count { .. } => {
+                ReasonParam::Number(quantity.units().try_into().unwrap_or(u64::MAX))
+            }
+            VelocityLimit::Amount { .. } | VelocityLimit::Value { .. } => {
+                policy.quantity_param(quantity, self.only_asset())
+            }
+        };
+        let window = TimeSpan(self.window_s);
+        if total <= limit {
+            return RuleOutcome::pass(reasons::within_velocity_limit(
+                param(total),
+                window,
+                param(limit),
+            ));
+        }
+        let reason = reasons::velocity_limit_exceeded(self.per, param(total), window, param(limit));
+        RuleOutcome::refuse(reason)
+    }
+}
+
+impl LimitPer {
+    /// Names the owner of each sum. Approval messages and logged reasons contain these names.
+    const fn noun(self) -> &'static str {
+        match self {
+            Self::Wallet => "wallet",
+            Self::Client => "client",
+            Self::Destination => "destination",
+            Self::Initiator => "initiator",
+            Self::All => "institution",
+        }
+    }
+}
+
+impl IntoReasonParam for LimitPer {
+    fn into_param(self) -> ReasonParam {
+        self.noun().into_param()
+    }
+}
+
 impl VelocityLimit {
     /// Describes the limit for an approval message.
     pub(crate) fn text(self, tokens: &Tokens) -> Phrase {
@@ -215,7 +244,7 @@ impl VelocityLimit {
 fn total_value(
     transfer: &Evaluation<'_>,
     sums: impl Iterator<Item = (Asset, Tally)>,
-) -> Result<Amount, String> {
+) -> Result<Amount, Reason> {
     let mut total_value = Amount::ZERO;
     for (asset, tally) in sums {
         total_value = total_value.saturating_add(tally.value);
@@ -356,6 +385,8 @@ mod tests {
     use crate::{
         UserId, WalletId,
         policy::{tests::inputs::*, *},
+        reason::ReasonParam,
+        reasons,
         usage::{CountedRequest, VelocityGroup},
     };
 
@@ -376,6 +407,18 @@ mod tests {
         input.before(20, at(0), 50, None);
         input.passes(&velocity(DAY, LimitPer::Wallet, units(150)));
         input.is_refused(&velocity(DAY, LimitPer::Wallet, units(149)), "x-velocity");
+    }
+
+    #[test]
+    fn a_denial_has_the_total_the_window_and_the_limit() {
+        let mut input = TestTransfer::new();
+        input.before(20, at(0), 50, None);
+        let decision = input.ask(&velocity(DAY, LimitPer::Client, units(149)));
+        let ltc = |units| ReasonParam::Amount(LTC.amount(Amount::new(units)));
+        let cause =
+            reasons::velocity_limit_exceeded(LimitPer::Client, ltc(150), TimeSpan(DAY), ltc(149));
+        let denial = reasons::denied_by_rule(&label("x-velocity"), EffectKind::Velocity, cause);
+        assert_eq!(decision.allowed().unwrap_err().reason, denial);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use strongroom_domain::{
     account::{AccountEvent, Cause},
     deposit::BlockRef,
     labels::LabelTarget,
+    reason::ReasonRenderer,
     transfer::{
         AttemptAuthorized, AttemptRefused, BatchFormed, BatchWithdrawal, Batched, Confirmed,
         InternalTransfer, Requested, ReturnAuthorized, ReturnPurpose, TransferEvent,
@@ -174,11 +175,14 @@ impl PaymentNarrator<'_> {
         let client = self.narrator.label_and_id(LabelTarget::Client(requested.client));
         lines.push(format!("The account belongs to client {client}."));
         lines.push(format!("Decision of policy version {}:", decision.policy_version));
+        let renderer = ReasonRenderer::new(self.narrator.state);
         for verdict in &decision.verdicts {
             let word = if verdict.passed { "passed" } else { "FORBIDS IT" };
             lines.push(format!(
                 "- rule {} ({}): {word}: {}",
-                verdict.rule, verdict.kind, verdict.reason
+                verdict.rule,
+                verdict.kind,
+                renderer.summary(&verdict.reason)
             ));
         }
         let allowed = decision.allowed().ok();

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Event, RecordedEntry, State,
     policy::{AllowlistDates, Policy, PolicyContext, PolicyDecision, PolicyInput},
+    reason::ReasonRenderer,
     transfer::{Requested, TransferEvent},
 };
 
@@ -62,7 +63,8 @@ pub(crate) fn backtest(
         intent.destination,
         intent.transfer
     );
-    Some(BacktestResult { request, differences: differences(then, &proposed) })
+    let renderer = ReasonRenderer::new(before).with_tokens(&policy.tokens);
+    Some(BacktestResult { request, differences: differences(then, &proposed, &renderer) })
 }
 
 /// Destinations that only the proposed policy lists count as listed since the beginning. Otherwise their cooling-off
@@ -80,10 +82,15 @@ fn since(policy: &Policy, in_force: &AllowlistDates) -> AllowlistDates {
     since
 }
 
-fn differences(then: &PolicyDecision, proposed: &PolicyDecision) -> Vec<String> {
+fn differences(
+    then: &PolicyDecision,
+    proposed: &PolicyDecision,
+    renderer: &ReasonRenderer<'_>,
+) -> Vec<String> {
     let refusals = proposed.verdicts.iter().filter(|verdict| !verdict.passed);
-    let refusals = refusals
-        .map(|verdict| format!("would have been refused: {}: {}", verdict.rule, verdict.reason));
+    let refusals = refusals.map(|verdict| {
+        format!("would have been refused: {}: {}", verdict.rule, renderer.summary(&verdict.reason))
+    });
     let mut differences: Vec<_> = refusals.collect();
     match (then.verdicts.iter().all(|verdict| verdict.passed), differences.is_empty()) {
         (false, false) => return Vec::new(),

@@ -3,12 +3,13 @@
 //! A *scope* selects the transfers that a rule applies to, a *value* is an amount in the reference
 //! currency, and a *verdict* is one rule's result. Fixtures are in `policy/tests/inputs.rs`.
 
+mod golden;
 mod order;
-mod wording;
 
 use crate::{
     Amount, ClientId, UserId, WalletId,
     policy::{tests::inputs::*, *},
+    reasons,
     wallet::Tier,
 };
 use std::collections::BTreeSet;
@@ -115,7 +116,7 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
 }
 
 #[test]
-fn every_verdict_records_its_reason_and_inputs() {
+fn every_verdict_records_its_reason() {
     let decision = TestTransfer::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
@@ -126,6 +127,16 @@ fn every_verdict_records_its_reason_and_inputs() {
         ["max-fee", "permit"],
         "`d-gas` is for another network and has no verdict"
     );
-    assert!(decision.verdicts.iter().all(|verdict| !verdict.reason.is_empty()));
-    assert_eq!(decision.verdicts[4].inputs[&label("max-fee")], "10");
+    let recorded: Vec<_> = decision.verdicts.into_iter().map(|verdict| verdict.reason).collect();
+    let expected = [
+        reasons::permitted(),
+        reasons::destination_allowlisted(&label("exchange")),
+        reasons::total_approvals(2),
+        reasons::requires_approvals(&[ask(2, "desk")]),
+        reasons::within_fee_limit(LTC.amount(Amount::new(10))),
+        reasons::enough_other_approvers(),
+        reasons::fee_limited(),
+        reasons::permitted(),
+    ];
+    assert_eq!(recorded, expected);
 }

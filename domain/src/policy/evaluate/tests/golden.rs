@@ -1,6 +1,6 @@
-//! A golden test of the wording of policy decisions.
+//! A golden test of the stored form of policy decisions.
 //!
-//! A verdict's reason and inputs are part of the log format, because readers of the log re-evaluate
+//! Reason codes and parameters are part of the log format, because readers of the log re-evaluate
 //! the policy and must get identical bytes. This test compares passing and refusing verdicts of the
 //! first 13 kinds of rule with `decisions.json`. To regenerate that file, delete it and set
 //! `STRONGROOM_NEW_GOLDEN`.

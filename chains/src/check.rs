@@ -15,17 +15,17 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Refusal, State, Stream,
+    AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Reason, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    max_cancellation_fee,
+    max_cancellation_fee, reasons,
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
     },
-    wallet::{ConflictKey, Utxo, WalletEvent},
+    wallet::{ConflictKey, Funds, Utxo, WalletEvent},
 };
 
 /// A transfer and its wallets, as recorded in the event log. [`check`] examines the current
@@ -61,7 +61,7 @@ impl<'a> TransferContext<'a> {
     pub fn from_state(state: &'a State, transfer: TransferId) -> Result<Self, Refusal> {
         let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
         let Some(attempts) = attempts else {
-            return Err(Refusal::new(ErrorCode::TransferState, "the transfer has no attempt"));
+            return Err(Refusal::new(ErrorCode::TransferState, reasons::transaction_not_planned()));
         };
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
@@ -76,8 +76,8 @@ impl<'a> TransferContext<'a> {
     }
 
     fn decode(&self, attempt: &AttemptAuthorized) -> Result<DecodedTx, Refusal> {
-        let family = family(self.wallet.active_wallet.network).map_err(mismatch)?;
-        family.decode(&self.wallet, &attempt.unsigned).map_err(mismatch)
+        let family = family(self.wallet.active_wallet.network).map_err(invalid)?;
+        family.decode(&self.wallet, &attempt.unsigned).map_err(invalid)
     }
 
     /// Verifies the wallet key's signatures and attaches them to the current attempt.
@@ -121,7 +121,7 @@ impl<'a> TransferContext<'a> {
         let earlier = self.decode_all()?.into_iter().take_while(|(number, _)| *number < attempt);
         let mut lost = earlier.map(|(_, decoded)| decoded.lost_if_failed);
         let sum = lost.try_fold(Amount::ZERO, Amount::checked_add);
-        sum.ok_or_else(|| mismatch("its attempts cost more than 2^128 base units"))
+        sum.ok_or_else(|| mismatch(reasons::amount_overflow()))
     }
 
     /// Returns a conflict key (a UTXO, nonce or receipt) that the current attempt shares with all
@@ -133,9 +133,9 @@ impl<'a> TransferContext<'a> {
     /// Returns the signed attempt that a CPFP child names as its parent.
     fn parent(&self, parent: u32) -> Result<&'a AttemptAuthorized, Refusal> {
         let signed = self.attempts.complete.get(&parent);
-        signed.map(|signed| &signed.authorized).ok_or_else(|| {
-            mismatch(format!("it pays for attempt {parent} (CPFP), which is not signed"))
-        })
+        signed
+            .map(|signed| &signed.authorized)
+            .ok_or_else(|| mismatch(reasons::transaction_parent_unsigned(parent)))
     }
 
     /// Checks that a transaction makes the approved payment and no other.
@@ -156,8 +156,7 @@ impl<'a> TransferContext<'a> {
         let intent = &request.intent;
         let to = intent.destination.clone();
         let amount = intent.amount_after_fee(attempt.fee)?;
-        let approved = Payment { asset: intent.asset, to: to.clone(), amount };
-        let mut expected = vec![approved.clone()];
+        let mut expected = vec![Payment { asset: intent.asset, to: to.clone(), amount }];
         if request.is_automatic() {
             // Tokens travel with the UTXOs that hold them, so the destination receives them too.
             let tokens = self.wallet.active_wallet.funds.reserved_tokens(intent.transfer);
@@ -167,9 +166,7 @@ impl<'a> TransferContext<'a> {
         if decoded.payments == expected {
             return Ok(());
         }
-        let payments: Vec<String> = decoded.payments.iter().map(Payment::to_string).collect();
-        let paid = if payments.is_empty() { "nothing".to_owned() } else { payments.join(" and ") };
-        Err(mismatch(format!("it pays {paid}; {approved} was approved")))
+        Err(mismatch(first_difference(&decoded.payments, &expected)))
     }
 
     /// Checks that at most one attempt of the transfer can ever confirm.
@@ -207,20 +204,70 @@ fn check_withdrawals(batch: &TransferRequest, payments: &[Payment]) -> Result<()
     let mut approved: Vec<_> = batch
         .withdrawals()
         .iter()
-        .map(|withdrawal| (asset, &withdrawal.destination, withdrawal.amount))
+        .map(|withdrawal| Payment {
+            asset,
+            to: withdrawal.destination.clone(),
+            amount: withdrawal.amount,
+        })
         .collect();
-    let mut paid: Vec<_> =
-        payments.iter().map(|paid| (paid.asset, &paid.to, paid.amount)).collect();
+    let mut paid = payments.to_vec();
     approved.sort_unstable();
     paid.sort_unstable();
     if paid == approved {
         return Ok(());
     }
-    Err(mismatch(format!(
-        "its {} payments are not exactly the {} that were approved for the batch",
-        paid.len(),
-        approved.len()
-    )))
+    Err(mismatch(first_difference(&paid, &approved)))
+}
+
+/// Explains why two lists of payments are unequal. Their order may differ, so it compares the first
+/// payment of each that the other lacks.
+fn first_difference(paid: &[Payment], approved: &[Payment]) -> Reason {
+    let mut missing: Vec<&Payment> = approved.iter().collect();
+    let mut extra = None;
+    for payment in paid {
+        if let Some(index) = missing.iter().position(|approved| *approved == payment) {
+            missing.remove(index);
+        } else {
+            extra.get_or_insert(payment);
+        }
+    }
+    let amount = |payment: &Payment| payment.asset.amount(payment.amount);
+    match (extra, missing.first()) {
+        (Some(actual), Some(approved)) if actual.to != approved.to => {
+            reasons::transaction_destination_mismatch(&actual.to, &approved.to)
+        }
+        (Some(actual), Some(approved)) if actual.asset != approved.asset => {
+            reasons::transaction_asset_mismatch(actual.asset, approved.asset)
+        }
+        (Some(actual), Some(approved)) => {
+            reasons::transaction_amount_mismatch(amount(actual), amount(approved))
+        }
+        (Some(extra), None) => reasons::transaction_unapproved_recipient(amount(extra), &extra.to),
+        (None, Some(_)) => {
+            reasons::transaction_recipient_count_mismatch(paid.len(), approved.len())
+        }
+        (None, None) => {
+            reasons::transaction_invalid().with_diagnostic("its outputs are out of order")
+        }
+    }
+}
+
+/// Explains why `takes` is not what the wallet has reserved for the transfer.
+fn not_reserved(
+    funds: &Funds,
+    transfer: TransferId,
+    takes: &BTreeMap<ConflictKey, Amount>,
+) -> Reason {
+    match takes.keys().next() {
+        Some(ConflictKey::Output(_)) => reasons::transaction_inputs_mismatch(),
+        // With a zero amount, only the nonce can be wrong.
+        Some(ConflictKey::Nonce(nonce))
+            if !funds.has_reserved(transfer, &without_cost(takes.clone())) =>
+        {
+            reasons::transaction_nonce_not_reserved(*nonce)
+        }
+        Some(_) | None => reasons::transaction_funds_not_reserved(),
+    }
 }
 
 /// Rejects a batch cancellation that has no change output, because the members' next payments must
@@ -235,7 +282,7 @@ fn check_leaves_change(
     let inputs = takes.values().copied().try_fold(Amount::ZERO, Amount::checked_add);
     let has_change = inputs.is_some_and(|inputs| inputs > cost);
     if cancels && attempts.request.is_batch() && !has_change {
-        return Err(mismatch("the cancellation of a batch must have change"));
+        return Err(mismatch(reasons::transaction_change_required()));
     }
     Ok(())
 }
@@ -279,30 +326,26 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     let intent = &attempts.request.intent;
     let attempt = &attempts.current;
     if wallet.network != intent.network() {
-        return Err(mismatch("the wallet is on another network"));
+        return Err(mismatch(reasons::transaction_network_mismatch(wallet.network)));
     }
+    let native = |amount| wallet.network.native_asset().amount(amount);
     let decoded = context.decode(attempt)?;
     // Some chains charge costs that no transaction field caps. On those, the recorded fee includes
     // a reserve and may exceed the decoded cost.
     let has_room = !intent.network().caps_costs() && decoded.cost < attempt.fee;
     if decoded.cost != attempt.fee && !has_room {
-        return Err(mismatch(format!(
-            "it can cost {}, but the log has a fee of {}",
-            decoded.cost, attempt.fee
-        )));
+        let reason = reasons::transaction_fee_mismatch(native(decoded.cost), native(attempt.fee));
+        return Err(mismatch(reason));
     }
     // Check the recipients. Cancellations and CPFP children must not have any.
     match (attempts.returns, context.receiver) {
         (None, Some(receiver)) if receiver.path_of(&intent.destination).is_none() => {
-            let reason =
-                "the destination is not an address of the wallet that must receive the payment";
+            let reason = reasons::transaction_destination_not_ours(&intent.destination);
             return Err(Refusal::new(ErrorCode::SignerAddress, reason));
         }
         (None, _) => context.check_payment(&decoded, attempt)?,
         (Some(_), _) if decoded.payments.is_empty() => {}
-        (Some(_), _) => {
-            return Err(mismatch("it makes a payment, but must return everything to the wallet"));
-        }
+        (Some(_), _) => return Err(mismatch(reasons::transaction_must_return_funds())),
     }
     // Determine the worst-case cost, the applicable max fee and the funds spent. A CPFP child is
     // evaluated together with its parent, because it can't confirm alone.
@@ -312,9 +355,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
             let parent_payment = context.decode(parent_attempt)?;
             context.check_payment(&parent_payment, parent_attempt)?;
             if decoded.takes != parent_payment.change {
-                return Err(mismatch(
-                    "a CPFP child must spend its parent's change and nothing else",
-                ));
+                return Err(mismatch(reasons::transaction_cpfp_inputs_mismatch()));
             }
             let cost = attempt.fee.checked_add(parent_payment.cost);
             (cost, intent.max_fee, parent_payment.takes)
@@ -329,14 +370,12 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     let total_cost = cost.and_then(|cost| cost.checked_add(lost));
     if total_cost.is_none_or(|cost| cost > max_fee) {
         let cost = total_cost.unwrap_or(attempt.fee);
-        return Err(mismatch(format!(
-            "the transfer can cost {cost}, above the max fee of {max_fee}"
-        )));
+        return Err(mismatch(reasons::transaction_above_max_fee(native(cost), native(max_fee))));
     }
     check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
     // Any other funds may be reserved for other transfers.
     if !wallet.funds.has_reserved(intent.transfer, &takes) {
-        return Err(mismatch("it spends other funds than those reserved for this transfer"));
+        return Err(mismatch(not_reserved(&wallet.funds, intent.transfer, &takes)));
     }
     // At most one attempt may confirm, or the recipient would be paid twice.
     let conflict_set = ConflictSet { uses: takes.into_keys().collect(), expires: decoded.expires };
@@ -377,13 +416,12 @@ fn check_event(
     {
         let WalletContext { active_wallet, key, .. } = WalletContext::from_state(state, id)?;
         // If this build lacks the chain family, report that instead of an address mismatch.
-        family(active_wallet.network).map_err(mismatch)?;
+        family(active_wallet.network).map_err(invalid)?;
         let expected = key_address(key, active_wallet.network, derived.path);
         if expected.is_ok_and(|expected| expected == derived.address) {
             return Ok(());
         }
-        let reason =
-            format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
+        let reason = reasons::address_derivation_mismatch(&derived.address, id, derived.path);
         return Err(Refusal::new(ErrorCode::SignerAddress, reason));
     }
     if let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event {
@@ -406,12 +444,13 @@ fn check_event(
         return Ok(());
     }
     let mut signed = state.transfers.get(&id).cloned().unwrap_or_default();
-    signed.evolve(event, time).map_err(mismatch)?;
+    signed.evolve(event, time).map_err(|error| {
+        mismatch(reasons::signed_transaction_unexpected().with_diagnostic(error))
+    })?;
     let Some(attempts) = signed.attempts() else { return signed.wrong_state() };
     let context = TransferContext { attempts, ..TransferContext::from_state(state, id)? };
     check_attempt(&context, attempt, time).map_err(|refusal| {
-        let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);
-        Refusal::new(refusal.code, reason)
+        Refusal::new(refusal.code, reasons::signed_transaction_invalid(attempt, refusal.reason))
     })
 }
 
@@ -431,8 +470,8 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
         let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {
-            let family = family(context.wallet.active_wallet.network).map_err(mismatch)?;
-            family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(mismatch)?;
+            let family = family(context.wallet.active_wallet.network).map_err(invalid)?;
+            family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(invalid)?;
             check_arrival(&context, &payment.signed, confirmed.vout)?;
         }
         check_change(&context, confirmed.cpfp.unwrap_or(confirmed.attempt), change)
@@ -452,15 +491,15 @@ fn check_change(
 ) -> Result<(), Refusal> {
     let returned = match context.attempts.complete.get(&attempt) {
         Some(SignedAttempt { signed, .. }) => {
-            let family = family(context.wallet.active_wallet.network).map_err(mismatch)?;
-            family.change(&context.wallet, &signed.raw).map_err(mismatch)?
+            let family = family(context.wallet.active_wallet.network).map_err(invalid)?;
+            family.change(&context.wallet, &signed.raw).map_err(invalid)?
         }
         None => Vec::new(),
     };
     if returned == change {
         return Ok(());
     }
-    Err(mismatch(format!("attempt {attempt} does not return these UTXOs to the wallet")))
+    Err(mismatch(reasons::transaction_change_mismatch(attempt)))
 }
 
 /// Checks that output `vout` of an internal transfer pays the receiving wallet.
@@ -476,12 +515,12 @@ fn check_arrival(
     let has_outputs = request.intent.network().funds().has_utxos();
     let adds_output = has_outputs && request.internal.is_some() && !request.is_consolidation();
     let Some(receiver) = context.receiver.filter(|_| adds_output) else { return Ok(()) };
-    let family = family(receiver.active_wallet.network).map_err(mismatch)?;
-    let arrived = family.change(&receiver, &signed.raw).map_err(mismatch)?;
+    let family = family(receiver.active_wallet.network).map_err(invalid)?;
+    let arrived = family.change(&receiver, &signed.raw).map_err(invalid)?;
     if arrived.iter().any(|utxo| utxo.outpoint.vout == vout) {
         return Ok(());
     }
-    Err(mismatch(format!("output {vout} does not pay the wallet that gets the internal transfer")))
+    Err(mismatch(reasons::transaction_arrival_mismatch(vout)))
 }
 
 /// Checks that none of the transfer's attempts can still confirm at `time`.
@@ -489,11 +528,9 @@ fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Res
     match context.final_expiry()? {
         Some(final_expiry) if time >= final_expiry => Ok(()),
         Some(final_expiry) => {
-            let reason =
-                format!("a block can contain one of its transactions until {final_expiry}");
-            Err(Refusal::new(ErrorCode::TimeLock, reason))
+            Err(Refusal::new(ErrorCode::TimeLock, reasons::transaction_still_valid(final_expiry)))
         }
-        None => Err(mismatch("one of its transactions never expires")),
+        None => Err(mismatch(reasons::transaction_never_expires())),
     }
 }
 
@@ -506,7 +543,7 @@ fn check_attempt(
     let Some(SignedAttempt { returns, authorized, signed, .. }) =
         context.attempts.complete.get(&attempt)
     else {
-        return Err(mismatch("the log does not have it"));
+        return Err(mismatch(reasons::signed_transaction_missing()));
     };
     // `check` examines the current attempt, so substitute this one.
     let mut attempts = context.attempts.clone();
@@ -518,10 +555,9 @@ fn check_attempt(
     let sender = context.wallet.sender();
     let verified = family(sender.network)
         .and_then(|family| family.check_signed(sender, &authorized.unsigned, &signed.raw))
-        .map_err(mismatch)?;
+        .map_err(invalid)?;
     if verified.id != signed.transaction {
-        let reason = format!("its id is {}, but the log has {}", verified.id, signed.transaction);
-        return Err(mismatch(reason));
+        return Err(mismatch(reasons::transaction_id_mismatch(&verified.id, &signed.transaction)));
     }
     Ok(())
 }
@@ -538,8 +574,12 @@ fn without_cost(takes: BTreeMap<ConflictKey, Amount>) -> BTreeMap<ConflictKey, A
     takes.into_iter().map(without_amount).collect()
 }
 
-fn mismatch(reason: impl std::fmt::Display) -> Refusal {
-    Refusal::new(ErrorCode::SignerIntentMismatch, reason.to_string())
+fn mismatch(reason: Reason) -> Refusal {
+    Refusal::new(ErrorCode::SignerIntentMismatch, reason)
+}
+
+fn invalid(error: TransactionError) -> Refusal {
+    mismatch(error.into_reason())
 }
 
 #[cfg(test)]

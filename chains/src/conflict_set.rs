@@ -6,7 +6,7 @@
 
 use crate::DecodedTx;
 use std::collections::BTreeSet;
-use strongroom_domain::{ErrorCode, Refusal, Timestamp, wallet::ConflictKey};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp, reasons, wallet::ConflictKey};
 
 /// How long after its nominal expiry a transaction may still confirm, in seconds. Nodes compare the
 /// expiry with the time of the chain tip, and recent blocks can be reorged.
@@ -60,15 +60,11 @@ impl ConflictSet {
         match earlier.final_expiry() {
             Some(final_expiry) if now >= final_expiry => Ok(()),
             Some(final_expiry) => {
-                let reason = format!(
-                    "attempt {attempt} may have been signed, and a block can contain it until {final_expiry}"
-                );
+                let reason = reasons::earlier_attempt_still_valid(attempt, final_expiry);
                 Err(Refusal::new(ErrorCode::TimeLock, reason))
             }
             None => {
-                let reason = format!(
-                    "attempt {attempt} may have been signed, and it and this one could both confirm"
-                );
+                let reason = reasons::earlier_attempt_not_excluded(attempt);
                 Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason))
             }
         }
@@ -80,7 +76,7 @@ impl ConflictSet {
         match self.expires.filter(|expires| *expires > latest) {
             None => Ok(()),
             Some(expires) => {
-                let reason = format!("it expires at {expires}: expected {latest} at the latest");
+                let reason = reasons::transaction_expiry_too_late(expires, latest);
                 Err(Refusal::new(ErrorCode::SignerIntentMismatch, reason))
             }
         }

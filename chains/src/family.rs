@@ -14,10 +14,11 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, ErrorCode, Intent, Network, Refusal, State,
+    Address, AddressPath, Amount, Asset, Bytes, ErrorCode, Intent, Network, Reason, Refusal, State,
     Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme, Protocol},
+    reasons,
     transfer::TransferRequest,
     wallet::{ActiveWallet, ConflictKey, Utxo},
 };
@@ -197,7 +198,7 @@ pub fn planner(network: Network) -> Result<&'static dyn Planner, TransactionErro
 }
 
 fn unsupported(network: Network) -> TransactionError {
-    TransactionError(format!("this program was built without support for {network}"))
+    reasons::network_not_in_build(network).into()
 }
 
 /// The key and the address that a transaction pays from.
@@ -261,7 +262,8 @@ impl<'a> WalletContext<'a> {
     /// Looks up a wallet, with its omnibus address as the sender. Accepts a quarantined key,
     /// because the log may contain signatures that it made earlier.
     pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
-        let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
+        let unknown =
+            || Refusal::new(ErrorCode::WalletState, reasons::transaction_wallet_missing(wallet));
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.governance.in_force()?.policy.tokens;
@@ -326,7 +328,7 @@ pub struct DecodedTx {
 }
 
 /// An amount of one asset that a transaction pays to one address.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Payment {
     /// The asset being paid.
     pub asset: Asset,
@@ -334,12 +336,6 @@ pub struct Payment {
     pub to: Address,
     /// The amount, in base units.
     pub amount: Amount,
-}
-
-impl fmt::Display for Payment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} to {}", self.amount, self.asset, self.to)
-    }
 }
 
 /// A transaction with valid signatures.
@@ -353,12 +349,33 @@ pub struct SignedTx {
 
 /// Why a transaction can't be built or signed, or why a network is unsupported.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct TransactionError(pub String);
+pub enum TransactionError {
+    /// A check that has its own reason code, because operators need to identify it in the log.
+    #[error(transparent)]
+    Check(#[from] Reason),
+    /// A violation of the family's own format.
+    #[error("{diagnostic}")]
+    Format {
+        /// The parser's message, which is displayed but never stored in the log.
+        diagnostic: String,
+    },
+}
 
-/// Wraps a message or another error in a [`TransactionError`].
+impl TransactionError {
+    /// Returns the failed check's reason, or [`reasons::transaction_invalid`] with a diagnostic.
+    pub fn into_reason(self) -> Reason {
+        match self {
+            Self::Check(reason) => reason,
+            Self::Format { diagnostic } => {
+                reasons::transaction_invalid().with_diagnostic(diagnostic)
+            }
+        }
+    }
+}
+
+/// Wraps a message or another error in a [`TransactionError::Format`].
 pub(crate) fn bad(error: impl fmt::Display) -> TransactionError {
-    TransactionError(error.to_string())
+    TransactionError::Format { diagnostic: error.to_string() }
 }
 
 /// Checks that there is one signature for each message.

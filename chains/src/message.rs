@@ -6,7 +6,7 @@
 
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
-    Address, ErrorCode, Network, Refusal, approval_message,
+    Address, ErrorCode, Network, Refusal, approval_message, reasons,
     screening::{AddressOwnershipProof, ScreeningResult, ScreeningSubject},
 };
 
@@ -59,7 +59,7 @@ pub trait MessageScheme: Sync {
 }
 
 fn not_signed(address: &Address, standard: &str) -> TransactionError {
-    TransactionError(format!("this is not the signature of {address} for this text ({standard})"))
+    family::bad(format!("this is not the signature of {address} for this text ({standard})"))
 }
 
 /// A message prepared for signing by a wallet's key.
@@ -85,7 +85,10 @@ pub fn check_ownership(result: &ScreeningResult) -> Result<(), Refusal> {
     let text = approval_message::ownership(*client, *network, address, *at, *nonce);
     let verified = messages(*network)
         .and_then(|family| family.check_message(*network, address, &text, signature));
-    verified.map_err(|error| Refusal::new(ErrorCode::ScreeningInvalid, error.to_string()))
+    verified.map_err(|error| {
+        let reason = reasons::ownership_signature_rejected(address).with_diagnostic(error);
+        Refusal::new(ErrorCode::ScreeningInvalid, reason)
+    })
 }
 
 /// Returns the message signing format of `network`.

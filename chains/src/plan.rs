@@ -6,14 +6,15 @@
 //! *automatic* internal transfer is one that the policy or a key rotation authorizes, without an
 //! approval.
 
-use crate::{ChainFamily, TransactionError, WalletContext};
+use crate::{AddressError, ChainFamily, TransactionError, WalletContext, family::bad};
 use serde::{Serialize, de::DeserializeOwned};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, error::Error};
 use strongroom_domain::{
-    AddressPath, Amount, AssetAmounts, Bytes, ErrorCode, Network, Refusal, Spends, State, Tokens,
-    Txid,
+    AddressPath, Amount, AssetAmounts, Bytes, ErrorCode, Network, Reason, Refusal, Spends, State,
+    Tokens, Txid,
     call::Function,
     key::ActiveKey,
+    reasons,
     transfer::{AttemptAuthorized, Attempts, ReturnPurpose, TransferRequest},
     wallet::{Funds, Tier, Utxo},
 };
@@ -46,7 +47,7 @@ pub trait Planner: ChainFamily {
         network: Network,
         _function: &Function,
     ) -> Result<(), TransactionError> {
-        Err(TransactionError(format!("wallets on {network} can't call contracts")))
+        Err(bad(format!("wallets on {network} can't call contracts")))
     }
 
     /// Returns whether the transaction pays less than the current market fee, or `None` if that is
@@ -84,23 +85,25 @@ pub trait Planner: ChainFamily {
 /// The content is opaque JSON that only the network's family interprets. A dishonest node can do no
 /// harm through it, because signers check the resulting transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct TxParams(Result<String, String>);
+pub struct TxParams(Result<String, PlanError>);
 
 impl TxParams {
     /// Wraps a family's own parameters, such as
     /// [`BitcoinTxParams`](crate::bitcoin::BitcoinTxParams). If serialization fails, the error is
     /// reported when planning.
     pub fn new(fees: &impl Serialize) -> Self {
-        Self(serde_json::to_string(fees).map_err(|error| error.to_string()))
+        Self(serde_json::to_string(fees).map_err(invalid_params))
     }
 
     /// Deserializes the family's own parameters.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, PlanError> {
-        let json = self.0.as_deref().map_err(String::clone);
-        let fees =
-            json.and_then(|json| serde_json::from_str(json).map_err(|error| error.to_string()));
-        fees.map_err(|error| PlanError::NotYet(format!("the node's fees can't be read: {error}")))
+        let json = self.0.as_deref().map_err(PlanError::clone)?;
+        serde_json::from_str(json).map_err(invalid_params)
     }
+}
+
+fn invalid_params(error: serde_json::Error) -> PlanError {
+    PlanError::NotYet(reasons::plan_node_params_invalid().with_diagnostic(error))
 }
 
 /// The result of simulating a payment on a node.
@@ -123,7 +126,9 @@ impl Estimate {
     pub(crate) fn gas(&self) -> Result<u64, PlanError> {
         match self {
             Self::Succeeds { gas } => Ok(*gas),
-            Self::Fails { reason } => Err(PlanError::WouldFail(reason.clone())),
+            Self::Fails { reason } => {
+                Err(PlanError::WouldFail(reasons::plan_simulation_failed(reason)))
+            }
         }
     }
 }
@@ -162,7 +167,8 @@ impl Payer {
     pub fn from_state(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
-        let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
+        let unknown =
+            || Refusal::new(ErrorCode::WalletState, reasons::transaction_wallet_missing(wallet));
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.active()?;
         let accounts =
@@ -204,9 +210,10 @@ impl Payer {
             let free = balance.at(path).balance_in(asset).free();
             if needed > free {
                 let total = self.total.get(&asset).copied().unwrap_or_default();
-                let reason = format!(
-                    "it takes {needed} of {asset}; there are {total}, of which {free} are free at the \
-                     address that pays"
+                let reason = reasons::plan_balance_insufficient(
+                    asset.amount(needed),
+                    asset.amount(free),
+                    asset.amount(total),
                 );
                 // If the omnibus address pays the fee, it may still be topped up from elsewhere.
                 let can_arrive = needed <= total || own_pays;
@@ -244,12 +251,7 @@ impl<'a> Utxos<'a> {
     pub(crate) fn needed_utxos(&self) -> Result<Vec<Utxo>, PlanError> {
         let free_output = |id: &&Txid| {
             let utxo = self.free.iter().find(|utxo| utxo.outpoint.txid == **id).cloned();
-            utxo.ok_or_else(|| {
-                PlanError::not_yet(format!(
-                    "an earlier payment of this account was canceled, so this one spends an output of {id}: \
-                     none is free now"
-                ))
-            })
+            utxo.ok_or_else(|| PlanError::NotYet(reasons::plan_cancellation_output_unavailable(id)))
         };
         self.needed.iter().map(free_output).collect()
     }
@@ -286,20 +288,22 @@ impl<'a> StuckTransfer<'a> {
     /// if a CPFP child was requested.
     pub(crate) fn cancels(&self) -> Result<bool, PlanError> {
         if let Some(ReturnPurpose::Cpfp { .. }) = self.returns {
-            return Err(PlanError::not_yet("a child transaction (CPFP) can't help this wallet"));
+            return Err(PlanError::NotYet(reasons::plan_cpfp_unsupported()));
         }
         Ok(self.returns.is_some())
     }
 
     /// Parses the signed attempts and the current one.
-    pub(crate) fn earlier<T, E: ToString>(
+    pub(crate) fn earlier<T, E: Error>(
         &self,
         parse: impl Fn(&[u8]) -> Result<T, E>,
     ) -> Result<Vec<T>, PlanError> {
         let signed = self.attempts.complete.values().map(|signed| &signed.authorized);
         let attempts = signed.chain([&self.attempts.current]);
         attempts
-            .map(|attempt| parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet))
+            .map(|attempt| {
+                parse(attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
+            })
             .collect()
     }
 
@@ -309,7 +313,7 @@ impl<'a> StuckTransfer<'a> {
         let mut signed = attempts.complete.values().filter(|signed| signed.returns.is_none());
         let last = signed.next_back().map(|signed| &signed.authorized);
         let current = attempts.returns.is_none().then_some(&attempts.current);
-        current.or(last).ok_or_else(|| PlanError::not_yet("there is no payment attempt to replace"))
+        current.or(last).ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))
     }
 }
 
@@ -324,54 +328,73 @@ pub struct PlannedTx {
 
 /// Why planning failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}", self.reason())]
 pub enum PlanError {
     /// A temporary obstacle. Retry later, for example once change has confirmed.
-    #[error("{0}")]
-    NotYet(String),
+    NotYet(Reason),
     /// The payment needs more UTXOs than one transaction can spend.
-    #[error("{0}")]
-    TooLarge(String),
+    TooLarge(Reason),
     /// Current fees exceed the max fee.
-    #[error("{0}")]
-    AboveMaxFee(String),
+    AboveMaxFee(Reason),
     /// The node expects the payment to fail, for example because the destination rejects it.
-    #[error("{0}")]
-    WouldFail(String),
+    WouldFail(Reason),
     /// All attempts have expired, so there is nothing to cancel.
-    #[error("all of its transactions have expired")]
     Expired,
     /// A permanent failure, which no pending deposit or change can resolve.
-    #[error("{0}")]
-    Impossible(String),
+    Impossible(Reason),
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "they are passed to `map_err`")]
 impl PlanError {
-    /// Creates a [`Self::NotYet`] from a message or error.
-    pub fn not_yet(reason: impl ToString) -> Self {
-        Self::NotYet(reason.to_string())
+    /// Returns the cause, for a state reason, a refusal or a failed transfer's event.
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::NotYet(reason)
+            | Self::TooLarge(reason)
+            | Self::AboveMaxFee(reason)
+            | Self::WouldFail(reason)
+            | Self::Impossible(reason) => reason.clone(),
+            Self::Expired => reasons::plan_attempts_expired(),
+        }
     }
 
-    /// Creates a [`Self::AboveMaxFee`] from a message or error.
-    pub fn above_max_fee(reason: impl ToString) -> Self {
-        Self::AboveMaxFee(reason.to_string())
+    /// Wraps an unexpected error as a permanent failure. Its message becomes a diagnostic.
+    pub fn build_failed(error: impl Error) -> Self {
+        Self::Impossible(reasons::plan_build_failed().with_diagnostic(error))
     }
 
-    /// Creates a [`Self::Impossible`] from a message or error.
-    pub fn impossible(reason: impl ToString) -> Self {
-        Self::Impossible(reason.to_string())
+    /// Wraps an unexpected error as a temporary failure, because an earlier attempt can still
+    /// confirm.
+    pub(crate) fn replacement_failed(error: impl Error) -> Self {
+        Self::NotYet(reasons::plan_build_failed().with_diagnostic(error))
+    }
+
+    /// Creates a [`Self::AboveMaxFee`] from amounts of the network's native asset.
+    pub(crate) fn above_max_fee(network: Network, fee: Amount, max_fee: Amount) -> Self {
+        let native = network.native_asset();
+        Self::AboveMaxFee(reasons::plan_above_max_fee(native.amount(fee), native.amount(max_fee)))
+    }
+
+    pub(crate) fn invalid_destination(error: AddressError) -> Self {
+        Self::Impossible(reasons::plan_destination_invalid().with_diagnostic(error))
+    }
+
+    pub(crate) fn out_of_range() -> Self {
+        Self::Impossible(reasons::plan_amount_out_of_range())
     }
 }
 
 impl From<Refusal> for PlanError {
     fn from(refusal: Refusal) -> Self {
-        Self::impossible(refusal)
+        Self::Impossible(refusal.reason)
     }
 }
 
 impl From<TransactionError> for PlanError {
     fn from(error: TransactionError) -> Self {
-        Self::impossible(error)
+        match error {
+            TransactionError::Check(reason) => Self::Impossible(reason),
+            TransactionError::Format { .. } => Self::build_failed(error),
+        }
     }
 }
 
@@ -390,7 +413,8 @@ mod tests {
     #[test]
     fn fees_that_cannot_be_serialized_keep_the_reason() {
         let tx_params = TxParams::new(&BTreeMap::from([([1_u8], 1_u8)]));
-        let error = tx_params.read::<u8>().unwrap_err();
-        assert!(error.to_string().contains("key must be a string"), "{error}");
+        let reason = tx_params.read::<u8>().unwrap_err().reason();
+        assert_eq!(reason.code(), "plan_node_params_invalid");
+        assert!(reason.diagnostic().unwrap().contains("key must be a string"), "{reason}");
     }
 }

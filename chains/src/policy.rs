@@ -4,7 +4,7 @@
 //! The API, the CLI and the console call [`canonicalize`] on a proposed policy, because the
 //! `domain` crate can't parse these values.
 
-use strongroom_domain::{ErrorCode, Refusal, policy::Policy};
+use strongroom_domain::{ErrorCode, Refusal, policy::Policy, reasons};
 
 use crate::{parse_listed_address, parse_token, planner};
 
@@ -33,7 +33,8 @@ pub fn canonicalize(policy: &mut Policy) -> Result<(), PolicyAddressError> {
                 .map_err(|error| {
                     Refusal::new(
                         ErrorCode::PolicyInvalid,
-                        format!("{}: {error}", destination.label),
+                        reasons::allowlist_function_unsupported(&destination.label)
+                            .with_diagnostic(error),
                     )
                 })?;
         }

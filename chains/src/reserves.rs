@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, ErrorCode, Refusal, State, TokenId, WalletId,
-    approval_message, reserves::Proven,
+    approval_message, reasons, reserves::Proven,
 };
 
 /// Verifies a wallet key's signature for the open epoch. `state` is the state before the `proven`
@@ -21,7 +21,7 @@ pub(crate) fn check_reserve(state: &State, proven: &Proven) -> Result<(), Refusa
         family.check_message(sender.network, &address, &text, &proven.signature)
     });
     checked.map_err(|error| {
-        let reason = format!("the wallet's signature for reserves: {error}");
+        let reason = reasons::reserve_signature_rejected(proven.wallet).with_diagnostic(error);
         Refusal::new(ErrorCode::ReservesState, reason)
     })
 }

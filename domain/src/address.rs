@@ -3,6 +3,7 @@
 //! [`Address`] checks only length and character set. The `chains` crate checks that an address is
 //! valid on its network, and converts it to canonical form.
 
+use crate::reason::{IntoReasonParam, ReasonParam};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -119,6 +120,12 @@ impl Branch {
             Self::Deposit => 0,
             Self::Change => 1,
         }
+    }
+}
+
+impl IntoReasonParam for AddressPath {
+    fn into_param(self) -> ReasonParam {
+        self.to_string().into_param()
     }
 }
 

@@ -337,6 +337,7 @@ fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
     CosignerSet::from_key(active).map_err(|error| match error {
         CosignerSetError::Protocol { .. } => Failure::Malformed(error.to_string()),
         CosignerSetError::Signer { .. }
+        | CosignerSetError::Unpublished { .. }
         | CosignerSetError::Cosigner { .. }
         | CosignerSetError::NotCanonical { .. }
         | CosignerSetError::Descriptor(_)

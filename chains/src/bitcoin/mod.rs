@@ -47,6 +47,7 @@ use crate::{
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network,
     key::{KeyScheme, Protocol},
+    reasons,
     wallet::Utxo,
 };
 
@@ -128,7 +129,13 @@ impl ChainFamily for Bitcoin {
             AnyUnsignedTx::OneKey(unsigned) => unsigned.decode(&owns),
             AnyUnsignedTx::Cosigners(unsigned) => unsigned.decode(&owns),
         }
-        .map_err(bad)
+        .map_err(|error| {
+            if let DecodeError::ForeignInput { input } = error {
+                reasons::transaction_input_foreign(input).into()
+            } else {
+                bad(error)
+            }
+        })
     }
 
     fn assemble(

@@ -3,7 +3,7 @@
 //! These networks share all code in the `bitcoin` module, which takes a [`Chain`] wherever they
 //! differ.
 
-use crate::TransactionError;
+use crate::{TransactionError, family::bad};
 use bitcoin::NetworkKind;
 use strongroom_domain::Network;
 
@@ -132,8 +132,6 @@ impl Chain {
     /// Returns the parameters of `network`, or an error if it is not in the Bitcoin family.
     pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
-        chain.ok_or_else(|| {
-            TransactionError(format!("{network} does not belong to Bitcoin's family"))
-        })
+        chain.ok_or_else(|| bad(format!("{network} does not belong to Bitcoin's family")))
     }
 }

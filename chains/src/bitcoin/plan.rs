@@ -6,9 +6,9 @@
 //! (RBF, BIP 125), a cancellation or a CPFP child.
 
 use super::{
-    Bitcoin, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT, Ownership,
-    SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx, WeightUnits, build,
-    build_batch, cancel, cash, cpfp, fee,
+    Bitcoin, BuildError, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT,
+    Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
+    WeightUnits, build, build_batch, cancel, cash, cpfp, fee,
     multisig::{self, ScriptType},
     replace, select, weight_with,
 };
@@ -18,8 +18,9 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Branch, Bytes, Network, Spends,
+    Address, AddressPath, Amount, Branch, Bytes, Network, Reason, Spends,
     key::{ActiveKey, KeyScheme, Protocol},
+    reasons,
     transfer::{AttemptAuthorized, ReturnPurpose, TransferRequest},
     wallet::Tier,
 };
@@ -91,9 +92,8 @@ impl Planner for Bitcoin {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
-        let input_weight = input_weight(&payer.key).ok_or_else(|| {
-            PlanError::impossible("this key type is not supported for wallets on this network")
-        })?;
+        let input_weight = input_weight(&payer.key)
+            .ok_or_else(|| PlanError::Impossible(reasons::plan_key_unsupported(chain.network)))?;
         let selected = select_utxos(payer, request, input_weight, tx_params)?;
         let key_of = key_of(chain, &payer.key);
         let unsigned = if request.is_batch() {
@@ -101,7 +101,8 @@ impl Planner for Bitcoin {
         } else {
             build(chain, &request.intent, &selected, CHANGE, key_of)
         };
-        let unsigned = unsigned.map_err(PlanError::impossible)?.to_bytes();
+        let unsigned =
+            unsigned.map_err(|error| PlanError::Impossible(build_reason(error)))?.to_bytes();
         Ok((PlannedTx { unsigned, fee: selected.fee }, spends(selected)))
     }
 
@@ -113,8 +114,8 @@ impl Planner for Bitcoin {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: BitcoinTxParams = tx_params.read()?;
-        let chain =
-            Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.active_wallet.network)
+            .map_err(PlanError::replacement_failed)?;
         let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
         let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths needn't be verified here, because signers rederive the addresses.
@@ -187,7 +188,7 @@ pub(super) fn select_utxos(
     let payees = payees.chain((!request.is_batch()).then_some(&intent.destination));
     let destinations: Result<Vec<_>, _> =
         payees.map(|payee| Destination::parse(chain, payee.as_str())).collect();
-    let destinations = destinations.map_err(PlanError::impossible)?;
+    let destinations = destinations.map_err(PlanError::invalid_destination)?;
     let min_rate = SatPerKvb(tx_params.floor_per_kvb).max(chain.relay_rate);
     let utxos = Utxos::for_request(payer, request)?;
     let keep = utxos.needed_utxos()?;
@@ -220,22 +221,52 @@ pub(super) fn select_utxos(
         selected => selected,
     };
     let total = payer.total.get(&intent.asset).copied().unwrap_or_default();
-    selected.map_err(|error| selection_error(&error, total))
+    selected.map_err(|error| selection_error(chain.network, &error, total))
 }
 
 /// Classifies a coin selection failure. `total` includes funds that may become spendable later; if
 /// even that is insufficient, waiting won't help.
-fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
+fn selection_error(network: Network, error: &SelectionError, total: Amount) -> PlanError {
+    let native = |amount| network.native_asset().amount(amount);
+    match *error {
+        SelectionError::Insufficient { needed, available } => {
+            let reason = reasons::plan_utxos_insufficient(native(needed), native(available));
+            if total < needed { PlanError::Impossible(reason) } else { PlanError::NotYet(reason) }
+        }
+        SelectionError::AboveMaxFee { fee, max_fee } => {
+            PlanError::above_max_fee(network, fee, max_fee)
+        }
+        SelectionError::TooLarge => PlanError::TooLarge(reasons::plan_too_many_utxos()),
+        SelectionError::RateTooLow { rate, least } => {
+            let [rate, least] = [rate, least].map(|rate| native(Amount::new(rate.into())));
+            PlanError::NotYet(reasons::plan_fee_rate_too_low(rate, least))
+        }
+        SelectionError::Dust { amount, least } => {
+            PlanError::Impossible(reasons::plan_amount_below_dust(native(amount), native(least)))
+        }
+        SelectionError::OutOfRange => PlanError::out_of_range(),
+    }
+}
+
+/// Converts a build failure. Those that indicate a bug share one code.
+pub(super) fn build_reason(error: BuildError) -> Reason {
     match error {
-        SelectionError::Insufficient { needed, .. } if total < *needed => {
-            PlanError::impossible(error)
+        BuildError::Refused(refusal) => refusal.reason,
+        BuildError::Destination(error) => {
+            reasons::plan_destination_invalid().with_diagnostic(error)
         }
-        SelectionError::AboveMaxFee { .. } => PlanError::above_max_fee(error),
-        SelectionError::TooLarge => PlanError::TooLarge(error.to_string()),
-        SelectionError::Insufficient { .. } | SelectionError::RateTooLow { .. } => {
-            PlanError::not_yet(error)
+        BuildError::OutOfRange => reasons::plan_amount_out_of_range(),
+        BuildError::NoPrevious { utxo } => reasons::plan_previous_transaction_missing(&utxo),
+        BuildError::TooLarge { utxos, actual } => {
+            reasons::plan_psbt_too_large(utxos, actual, multisig::MAX_LOGGED_BYTES)
         }
-        SelectionError::Dust { .. } | SelectionError::OutOfRange => PlanError::impossible(error),
+        BuildError::Network { .. }
+        | BuildError::NoKey { .. }
+        | BuildError::Key(_)
+        | BuildError::Unbalanced
+        | BuildError::OutPoint { .. }
+        | BuildError::Malformed(_)
+        | BuildError::Unreadable(_) => reasons::plan_build_failed().with_diagnostic(error),
     }
 }
 
@@ -249,35 +280,36 @@ fn bump_single_key(
     bump: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
     if chain.cash && stuck.returns != Some(ReturnPurpose::Cancellation) {
-        let reason = "this network has no way to raise the fee of a signed transaction";
-        return Err(PlanError::not_yet(reason));
+        return Err(PlanError::NotYet(reasons::plan_fee_bump_unsupported(chain.network)));
     }
     let parse = |attempt: &AttemptAuthorized| {
-        UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
+        UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
     };
     let unsigned = match stuck.returns {
         None => {
             let earlier = parse(stuck.payment()?)?;
-            replace(&earlier, owns, stuck.subtracts_fee(), bumped(bump, earlier.rate()))?
+            replace(&earlier, owns, stuck.subtracts_fee(), bumped(bump, earlier.rate()))
         }
         Some(ReturnPurpose::Cancellation) => {
             // Double-spends the payment's inputs to our change address, so only one can confirm.
-            cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)?
+            cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)
         }
         Some(ReturnPurpose::Cpfp { parent }) => {
             let signed = stuck.attempts.complete.get(&parent);
-            let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
+            let signed = signed
+                .ok_or_else(|| PlanError::NotYet(reasons::transaction_parent_unsigned(parent)))?;
             // The child conflicts only with earlier children of this parent, so it needs to beat
             // only their fees.
             let replaced =
                 stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
             let bump = FeeBump { replaced, ..bump };
-            cpfp(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bump)?
+            cpfp(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bump)
         }
     };
+    let unsigned = unsigned.map_err(|error| fee_bump_error(chain.network, error))?;
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),
-        fee: unsigned.fee().map_err(PlanError::not_yet)?,
+        fee: unsigned.fee().map_err(PlanError::replacement_failed)?,
     })
 }
 
@@ -289,10 +321,11 @@ fn bump_multisig(
     bump: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
     let parse = |attempt: &AttemptAuthorized| {
-        multisig::UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
+        multisig::UnsignedTx::parse(chain, attempt.unsigned.as_slice())
+            .map_err(PlanError::replacement_failed)
     };
     let unsigned = if stuck.cancels()? {
-        multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)?
+        multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)
     } else {
         let earlier = parse(stuck.payment()?)?;
         multisig::replace(
@@ -301,20 +334,28 @@ fn bump_multisig(
             CHANGE,
             stuck.subtracts_fee(),
             bumped(bump, earlier.rate()),
-        )?
+        )
     };
+    let unsigned = unsigned.map_err(|error| fee_bump_error(chain.network, error))?;
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),
-        fee: unsigned.fee().map_err(PlanError::not_yet)?,
+        fee: unsigned.fee().map_err(PlanError::replacement_failed)?,
     })
 }
 
-impl From<FeeBumpError> for PlanError {
-    fn from(error: FeeBumpError) -> Self {
-        if matches!(error, FeeBumpError::AboveMaxFee { .. }) {
-            return Self::above_max_fee(format!("{error}: the max fee must be raised"));
+/// Classifies a failed fee bump. None is permanent, because the earlier attempt can still confirm.
+fn fee_bump_error(network: Network, error: FeeBumpError) -> PlanError {
+    let native = |amount| network.native_asset().amount(amount);
+    match error {
+        FeeBumpError::AboveMaxFee { least, max_fee } => {
+            PlanError::above_max_fee(network, least, max_fee)
         }
-        Self::not_yet(error)
+        FeeBumpError::NoChange { spare, needed } => {
+            PlanError::NotYet(reasons::plan_fee_bump_unfunded(native(needed), native(spare)))
+        }
+        FeeBumpError::OutOfRange => PlanError::NotYet(reasons::plan_replacement_out_of_range()),
+        FeeBumpError::Build(error) => PlanError::NotYet(build_reason(error)),
+        FeeBumpError::Decode(error) => PlanError::replacement_failed(error),
     }
 }
 

@@ -29,19 +29,20 @@ pub struct FeeBump {
     pub replaced: Option<Amount>,
 }
 
-/// Why a replacement, cancellation or CPFP child can't be built.
+/// Why a replacement, cancellation or CPFP child can't be built. Amounts are in base units, so the
+/// messages omit them. The planner reports them with their asset.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FeeBumpError {
     /// The lowest feasible fee exceeds the max fee.
-    #[error("it must cost at least {least}, above the max fee of {max_fee}")]
+    #[error("the lowest feasible fee exceeds the max fee")]
     AboveMaxFee {
         /// The lowest feasible fee, which must satisfy BIP 125, rules 3 and 4.
         least: Amount,
         max_fee: Amount,
     },
     /// The output that would fund the fee is missing or too small.
-    #[error("the fee needs {needed}, but only {spare} is available for it")]
+    #[error("the transaction has no output that can fund the higher fee")]
     NoChange { spare: Amount, needed: Amount },
     /// An amount overflows, or the transaction exceeds the standard weight limit.
     #[error(

@@ -54,25 +54,26 @@ pub struct CoinSelection {
     pub fee: Amount,
 }
 
-/// Why coin selection failed. Amounts are in base units.
+/// Why coin selection failed. Amounts are in base units, so the messages omit them. The planner
+/// reports them with their asset, in a [`PlanError`](crate::PlanError).
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SelectionError {
     /// The UTXOs that are economical to spend don't cover the payment.
-    #[error("the UTXOs that are worth spending have {available}; the payment needs {needed}")]
+    #[error("the UTXOs that are economical to spend don't cover the amount and the fee")]
     Insufficient { available: Amount, needed: Amount },
     /// The fee would exceed the max fee.
-    #[error("the fee would be {fee}, above the max fee of {max_fee}")]
+    #[error("the fee would exceed the max fee")]
     AboveMaxFee { fee: Amount, max_fee: Amount },
     /// The recipient would receive less than the dust limit.
-    #[error("{amount} is dust for this destination: expected at least {least}")]
+    #[error("the amount is below the destination's dust limit")]
     Dust {
         amount: Amount,
         /// The dust limit.
         least: Amount,
     },
     /// The requested fee rate is below the minimum relay rate.
-    #[error("a rate of {rate} per 1000 bytes is below the {least} that nodes relay")]
+    #[error("the fee rate is below the minimum relay rate")]
     RateTooLow { rate: u64, least: u64 },
     /// The transaction would have more inputs than nodes relay or signers can sign.
     #[error("the payment needs more UTXOs than one transaction can spend")]

@@ -10,6 +10,7 @@
 use crate::{
     AddressError, KeyAddressError, KeyError, TransactionError,
     ed25519::{self, key_at, path_of},
+    family::bad,
     frost::KeyPath,
     hd::NoKey,
 };
@@ -172,9 +173,7 @@ impl Chain {
     /// Returns the parameters of `network`, or an error if it is not a Cardano network.
     pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
-        chain.ok_or_else(|| {
-            TransactionError(format!("{network} does not belong to Cardano's family"))
-        })
+        chain.ok_or_else(|| bad(format!("{network} does not belong to Cardano's family")))
     }
 
     /// Returns the start time of `slot`. Returns `None` for the network's early slots, which were

@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, AssetAmounts, Branch, Bytes, Network, TokenId, Txid,
     key::Protocol,
+    reasons,
     wallet::{ConflictKey, OutPoint, Tier, Utxo},
 };
 use transaction::{Output, Transaction};
@@ -93,8 +94,7 @@ impl ChainFamily for Cardano {
         let reserved = reserved(context)?;
         let spent = transaction.inputs.iter().map(|input| {
             let outpoint = input.outpoint();
-            let unknown =
-                || bad(format!("it spends {outpoint}, which isn't reserved for the transfer"));
+            let unknown = || reasons::transaction_input_not_reserved(&outpoint);
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
@@ -103,13 +103,13 @@ impl ChainFamily for Cardano {
         let spent_amounts =
             spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
         if sum_by_asset(spent_amounts)? != total {
-            return Err(bad("its outputs and fee don't add up to the UTXO amounts in the log"));
+            return Err(reasons::transaction_inputs_mismatch().into());
         }
         let cost = Amount::new(transaction.fee.into()).checked_add(lovelace_with_tokens);
         let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
         let expires = transaction.ttl.map(time_of).transpose()?;
         if expires.is_none() && context.active_wallet.tier != Tier::Cold {
-            return Err(bad("it never expires, which only a cold wallet's transactions may"));
+            return Err(reasons::transaction_expiry_required().into());
         }
         let takes =
             spent.iter().map(|utxo| (ConflictKey::Output(utxo.outpoint.clone()), utxo.amount));

@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
+    reason::AssetAmount,
+    reasons,
     transfer::{BatchWithdrawal, TransferRequest},
     wallet::{Tier, Utxo},
 };
@@ -163,11 +165,11 @@ fn lovelace(amount: Amount) -> u64 {
 }
 
 fn amount_overflow() -> TransactionError {
-    bad("an amount is above 2^64, which no output can have")
+    reasons::plan_amount_out_of_range().into()
 }
 
 fn too_large() -> PlanError {
-    PlanError::TooLarge("it needs more UTXOs than one transaction can spend".to_owned())
+    PlanError::TooLarge(reasons::plan_too_many_utxos())
 }
 
 /// The outputs that pay a transfer's recipients.
@@ -203,8 +205,9 @@ impl<'a> Builder<'a> {
         Chain::for_network(network)?;
         let protocol = key.plan.protocol;
         let key = key.public_key.as_slice();
-        let change = address::at(network, protocol, key, CHANGE).map_err(PlanError::impossible)?;
-        let change = address::parse(network, change.as_str()).map_err(PlanError::impossible)?;
+        let change =
+            address::at(network, protocol, key, CHANGE).map_err(PlanError::build_failed)?;
+        let change = address::parse(network, change.as_str()).map_err(PlanError::build_failed)?;
         Ok(Self { network, tier, protocol, key, tokens, tx_params, change })
     }
 
@@ -227,7 +230,8 @@ impl<'a> Builder<'a> {
             return Ok(PaymentOutputs { outputs, subtract_fee: false, lovelace_with_token: 0 });
         }
         let intent = &request.intent;
-        let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
+        let to = address::parse(self.network, intent.destination.as_str())
+            .map_err(PlanError::invalid_destination)?;
         let amount = u64::try_from(intent.amount.units()).map_err(|_| amount_overflow())?;
         let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
@@ -246,6 +250,10 @@ impl<'a> Builder<'a> {
         let lovelace_with_token = min_lovelace(&output, self.tx_params.per_output_byte)?;
         let output = Output { lovelace: lovelace_with_token, ..output };
         Ok(PaymentOutputs { outputs: vec![output], subtract_fee, lovelace_with_token })
+    }
+
+    fn ada(&self, lovelace: u64) -> AssetAmount {
+        self.network.native_asset().amount(Amount::new(lovelace.into()))
     }
 
     /// Sums the lovelace and tokens in `utxos`.
@@ -298,7 +306,7 @@ impl<'a> Builder<'a> {
         };
         let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(amount_overflow)?;
         if cost > max_fee {
-            let reason = format!("it costs {cost} lovelace, above the max fee of {max_fee}");
+            let reason = reasons::plan_above_max_fee(self.ada(cost), self.ada(max_fee));
             return Err(PlanError::AboveMaxFee(reason));
         }
         let unsigned = transaction.unsigned()?.into();
@@ -358,11 +366,7 @@ impl<'a> Builder<'a> {
         }
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
-            let reason = format!(
-                "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
-            a minimum change output"
-            );
-            return Err(PlanError::NotYet(reason));
+            return Err(PlanError::NotYet(reasons::plan_surplus_too_small(self.ada(left))));
         }
         Ok(Transaction { fee: left, ..draft })
     }
@@ -379,8 +383,7 @@ impl<'a> Builder<'a> {
         } else if change.lovelace >= min_lovelace(&change, self.tx_params.per_output_byte)? {
             add_output(&draft, change)
         } else {
-            let reason = "the change would be below the minimum output value";
-            return Err(PlanError::NotYet(reason.to_owned()));
+            return Err(PlanError::NotYet(reasons::plan_change_too_small()));
         };
         let fee = self.fee(&transaction)?;
         let mut outputs = transaction.outputs;
@@ -389,10 +392,8 @@ impl<'a> Builder<'a> {
             let min_lovelace = min_lovelace(payment, self.tx_params.per_output_byte)?;
             payment.lovelace =
                 arrives.filter(|arrives| *arrives >= min_lovelace).ok_or_else(|| {
-                    let reason = format!(
-                        "after a fee of {fee}, less than {min_lovelace} lovelace would arrive"
-                    );
-                    PlanError::Impossible(reason)
+                    let (fee, minimum) = (self.ada(fee), self.ada(min_lovelace));
+                    PlanError::Impossible(reasons::plan_amount_after_fee_too_small(fee, minimum))
                 })?;
         }
         Ok(Transaction { outputs, fee, ..transaction })
@@ -410,7 +411,7 @@ fn subtract_payment(
     mut tokens: Bundle,
     paid: &Output,
 ) -> Result<(u64, Bundle), PlanError> {
-    let short = || PlanError::NotYet("the UTXOs that are free don't cover the payment".to_owned());
+    let short = || PlanError::NotYet(reasons::plan_utxos_below_amount());
     let left = lovelace.checked_sub(paid.lovelace).ok_or_else(short)?;
     for (unit, amount) in &paid.tokens {
         let left_of_token = tokens.get_mut(unit).ok_or_else(short)?;

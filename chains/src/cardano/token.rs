@@ -3,8 +3,8 @@
 //! A token ID is `native:` followed by the minting policy ID and the asset name in hex, as block
 //! explorers display them.
 
-use crate::{AddressError, TransactionError, family::bad};
-use strongroom_domain::{Asset, Network, Token, TokenId, Tokens};
+use crate::{AddressError, TransactionError};
+use strongroom_domain::{Asset, Network, Token, TokenId, Tokens, reasons};
 
 const STANDARD: &str = "native";
 const POLICY_BYTES: usize = 28;
@@ -50,7 +50,7 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
 /// Looks up an asset's on-chain identifier in the institution's policy.
 pub(super) fn unit_of(tokens: &Tokens, asset: Asset) -> Result<Unit, TransactionError> {
     let unit = tokens.get(asset).and_then(Unit::from_token);
-    unit.ok_or_else(|| TransactionError(format!("the policy has no token {asset} of Cardano")))
+    unit.ok_or_else(|| reasons::transaction_asset_not_admitted(asset).into())
 }
 
 /// Looks up the asset for an on-chain identifier in the institution's policy.
@@ -61,7 +61,7 @@ pub(super) fn asset_of(
 ) -> Result<Asset, TransactionError> {
     let entry =
         tokens.on(network).find(|(_, token)| Unit::from_token(token).as_ref() == Some(unit));
-    entry.map(|(asset, _)| asset).ok_or_else(|| bad("the policy admits no such token"))
+    entry.map(|(asset, _)| asset).ok_or_else(|| reasons::transaction_token_not_admitted().into())
 }
 
 /// Looks up the asset for a token as nodes report it: policy ID and name, in hex. Returns `None` if

@@ -35,7 +35,7 @@ use crate::{
 };
 use encoding::Eip1559Fields;
 use sha3::{Digest as _, Keccak256};
-use strongroom_domain::{Address, Amount, Bytes, Network, TokenId, wallet::ConflictKey};
+use strongroom_domain::{Address, Amount, Bytes, Network, TokenId, reasons, wallet::ConflictKey};
 
 pub(crate) fn keccak256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
     Keccak256::digest(bytes).into()
@@ -156,9 +156,7 @@ fn payment_of(
         let actual =
             WrittenCall { contract: fields.to, wei: fields.value, data: fields.input.clone() };
         if actual != write_call(intent, &wallet, context.tokens)? {
-            return Err(bad(
-                "its contract, native amount or call data are not those of the approved call",
-            ));
+            return Err(reasons::transaction_call_mismatch().into());
         }
         let to = intent.destination.clone();
         return Ok(Some(Payment { asset: intent.asset, to, amount: intent.amount }));
@@ -168,8 +166,9 @@ fn payment_of(
         None => network.native_asset(),
         Some((contract, Transfer { moved, from, .. })) => {
             check_owner(context, from.as_ref())?;
-            asset_of(context.tokens, network, &contract, moved)
-                .ok_or_else(|| bad(format!("the policy admits no such token of {contract}")))?
+            asset_of(context.tokens, network, &contract, moved).ok_or_else(|| {
+                reasons::transaction_token_not_admitted().with_diagnostic(&contract)
+            })?
         }
     };
     Ok(Some(Payment { asset, to, amount }))
@@ -177,7 +176,13 @@ fn payment_of(
 
 fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, TransactionError> {
     sender.check_account()?;
-    UnsignedTx::parse(Chain::for_network(sender.network)?, unsigned.as_slice()).map_err(bad)
+    UnsignedTx::parse(Chain::for_network(sender.network)?, unsigned.as_slice()).map_err(|error| {
+        if let DecodeError::ChainId { .. } = error {
+            reasons::transaction_network_mismatch(sender.network).with_diagnostic(error).into()
+        } else {
+            bad(error)
+        }
+    })
 }
 
 /// Rejects a transfer of an NFT that another address owns, which the contract would execute if that
@@ -191,6 +196,6 @@ fn check_owner(
     if *owner == own {
         Ok(())
     } else {
-        Err(bad(format!("it moves an item of {owner}, not of {own}")))
+        Err(reasons::transaction_item_owner_mismatch(owner, &own).into())
     }
 }

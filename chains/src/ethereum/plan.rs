@@ -6,8 +6,8 @@
 //! `max_fee_per_gas`.
 
 use super::{
-    Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx, WrittenCall, build,
-    build_transfer, call, cancel, parse_address, write_call,
+    BuildError, Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx,
+    WrittenCall, build, build_transfer, call, cancel, parse_address, write_call,
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
@@ -15,9 +15,10 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Bytes, Intent, Network, Spends, Tokens,
+    Amount, Bytes, Intent, Network, Reason, Spends, Tokens,
     call::{Function, ValueSlot, ValueType},
     key::ActiveKey,
+    reasons,
     transfer::{AttemptAuthorized, TransferRequest},
     wallet::Tier,
 };
@@ -75,11 +76,8 @@ impl Planner for Ethereum {
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
-        let gas = gas_within_max_fee(
-            max_fee_for_gas(request.intent.max_fee, tx_params)?,
-            tx_params,
-            wanted,
-        )?;
+        let max_fee = max_fee_for_gas(chain, request.intent.max_fee, tx_params)?;
+        let gas = gas_within_max_fee(chain, max_fee, tx_params, wanted)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -99,30 +97,29 @@ impl Planner for Ethereum {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: EthereumTxParams = tx_params.read()?;
-        let chain =
-            Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.active_wallet.network)
+            .map_err(PlanError::replacement_failed)?;
         // Nodes accept a replacement only if it pays more than every earlier attempt.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
         }
-        let max_fee = max_fee_for_gas(stuck.max_fee, tx_params)?;
+        let max_fee = max_fee_for_gas(chain, stuck.max_fee, tx_params)?;
         let max_fee_per_gas = tx_params.max_fee_per_gas().unwrap_or(u128::MAX);
         let max_priority_fee = tx_params.priority_fee;
         let bump = |limit| {
             let market = Gas { limit, max_fee_per_gas, max_priority_fee };
-            Gas::within_max_fee(market, Some(highest), max_fee).map_err(|error| {
-                PlanError::above_max_fee(format!("{error}: the max fee must be raised"))
-            })
+            Gas::within_max_fee(market, Some(highest), max_fee)
+                .map_err(|error| PlanError::AboveMaxFee(build_reason(chain, error)))
         };
         let plain_gas_limit = gas_limit(tx_params.gas);
         if stuck.cancels()? {
             let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
             let own = key_address(context.key, chain.network, context.from)
-                .map_err(PlanError::not_yet)?;
+                .map_err(PlanError::replacement_failed)?;
             let cancellation = cancel(chain, &own, nonce, bump(plain_gas_limit)?);
-            return planned(&cancellation.map_err(PlanError::not_yet)?, tx_params);
+            return planned(&cancellation.map_err(PlanError::replacement_failed)?, tx_params);
         }
         let earlier = parse(chain, stuck.payment()?)?;
         // L1 data costs may have risen since the earlier attempt.
@@ -182,16 +179,16 @@ impl Planner for Ethereum {
 /// Caps the `wanted` prices at what `max_fee` allows. Fails if the result is below the next block's
 /// base fee.
 fn gas_within_max_fee(
+    chain: Chain,
     max_fee: Amount,
     tx_params: EthereumTxParams,
     wanted: Gas,
 ) -> Result<Gas, PlanError> {
-    let gas = Gas::within_max_fee(wanted, None, max_fee).map_err(PlanError::above_max_fee)?;
+    let gas = Gas::within_max_fee(wanted, None, max_fee)
+        .map_err(|error| PlanError::AboveMaxFee(build_reason(chain, error)))?;
     if gas.max_fee_per_gas < tx_params.next_base_fee {
         let least = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
-        return Err(PlanError::AboveMaxFee(format!(
-            "it costs at least {least} wei now, and {max_fee} are left of the max fee"
-        )));
+        return Err(PlanError::above_max_fee(chain.network, Amount::new(least), max_fee));
     }
     Ok(gas)
 }
@@ -203,13 +200,34 @@ fn gas_limit(used: u64) -> u64 {
 }
 
 /// Returns the part of `max_fee` that is available for gas, after the reserve for other costs.
-fn max_fee_for_gas(max_fee: Amount, tx_params: EthereumTxParams) -> Result<Amount, PlanError> {
+fn max_fee_for_gas(
+    chain: Chain,
+    max_fee: Amount,
+    tx_params: EthereumTxParams,
+) -> Result<Amount, PlanError> {
     let reserve = Amount::new(tx_params.other_costs_reserve());
     max_fee.checked_sub(reserve).ok_or_else(|| {
-        PlanError::AboveMaxFee(format!(
-            "{reserve} is kept for what the network charges besides gas, above the max fee of {max_fee}"
-        ))
+        let [reserve, max_fee] =
+            [reserve, max_fee].map(|wei| chain.network.native_asset().amount(wei));
+        PlanError::AboveMaxFee(reasons::plan_non_gas_costs_above_max_fee(reserve, max_fee))
     })
+}
+
+/// Converts a build failure. Those that indicate a bug share one code.
+fn build_reason(chain: Chain, error: BuildError) -> Reason {
+    let native = |wei| chain.network.native_asset().amount(wei);
+    match error {
+        BuildError::AboveMaxFee { fee, max_fee } => {
+            reasons::plan_above_max_fee(native(fee), native(max_fee))
+        }
+        BuildError::Refused(refusal) => refusal.reason,
+        BuildError::Destination(error) => {
+            reasons::plan_destination_invalid().with_diagnostic(error)
+        }
+        BuildError::Network { .. } | BuildError::Malformed(_) => {
+            reasons::plan_build_failed().with_diagnostic(error)
+        }
+    }
 }
 
 /// An approved payment or call whose gas has not been chosen yet.
@@ -227,36 +245,39 @@ impl UnpricedPayment<'_> {
     fn build(&self, gas: Gas, tx_params: EthereumTxParams) -> Result<UnsignedTx, PlanError> {
         let Self { chain, sender, intent, tokens, nonce } = *self;
         let from =
-            || key_address(sender.key, chain.network, sender.from).map_err(PlanError::impossible);
+            || key_address(sender.key, chain.network, sender.from).map_err(PlanError::build_failed);
         if intent.call.is_some() {
             let WrittenCall { contract, wei, data } = write_call(intent, &from()?, tokens)?;
             let empty = Eip1559Fields::empty(chain, contract, nonce, gas);
             let fields = Eip1559Fields { value: wei, input: data, ..empty };
-            return UnsignedTx::validated(chain, fields).map_err(PlanError::impossible);
+            return UnsignedTx::validated(chain, fields).map_err(PlanError::build_failed);
         }
+        let impossible = |error| PlanError::Impossible(build_reason(chain, error));
         if let Some(token) = tokens.get(intent.asset) {
             let payment = TokenPayment { from: &from()?, intent, token };
-            return build_transfer(chain, &payment, nonce, gas).map_err(PlanError::impossible);
+            return build_transfer(chain, &payment, nonce, gas).map_err(impossible);
         }
         if !intent.asset.is_native() {
-            return Err(PlanError::impossible(format!("the policy has no token {}", intent.asset)));
+            return Err(PlanError::Impossible(reasons::transaction_asset_not_admitted(
+                intent.asset,
+            )));
         }
         let amount = intent.amount_after_fee(Amount::new(tx_params.other_costs_reserve()))?;
         let intent = Intent { amount, ..intent.clone() };
-        build(chain, &intent, nonce, gas).map_err(PlanError::impossible)
+        build(chain, &intent, nonce, gas).map_err(impossible)
     }
 }
 
 /// Serializes the transaction, with a fee that includes the reserve for non-gas costs.
 fn planned(unsigned: &UnsignedTx, tx_params: EthereumTxParams) -> Result<PlannedTx, PlanError> {
-    let fee = unsigned.fee().map_err(PlanError::impossible)?;
+    let fee = unsigned.fee().map_err(PlanError::build_failed)?;
     let fee = fee.checked_add(Amount::new(tx_params.other_costs_reserve()));
-    let fee = fee.ok_or_else(|| PlanError::impossible("a fee above 2^128 wei"))?;
+    let fee = fee.ok_or_else(PlanError::out_of_range)?;
     Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee })
 }
 
 fn parse(chain: Chain, attempt: &AttemptAuthorized) -> Result<UnsignedTx, PlanError> {
-    UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
+    UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
 }
 
 /// Returns the maximum fee of a payment to an account without code. `None` on overflow.

@@ -10,7 +10,7 @@ use super::{
     keccak256,
     token::{self, Transfer},
 };
-use crate::{AddressError, TransactionError};
+use crate::{AddressError, TransactionError, family::bad};
 use strongroom_domain::{Address, Amount, Bytes, Intent, Network, Refusal};
 
 /// The gas used by a payment to an account without code (Yellow Paper, appendix G,
@@ -60,7 +60,7 @@ pub enum BuildError {
     #[error("the destination: {0}")]
     Destination(#[from] AddressError),
     /// The worst-case fee exceeds the approved max fee.
-    #[error("the fee could be {fee}, above the max fee of {max_fee}")]
+    #[error("the fee could exceed the max fee")]
     AboveMaxFee {
         /// Gas limit times price per gas.
         fee: Amount,
@@ -102,7 +102,7 @@ pub enum DecodeError {
     #[error("the transaction has an access list: expected none")]
     AccessList,
     /// The priority fee exceeds the max fee per gas, which EIP-1559 forbids.
-    #[error("the priority fee {priority} is above the max fee per gas {max}, which includes it")]
+    #[error("the priority fee is above the max fee per gas, which includes it")]
     PriorityFee {
         /// The priority fee per gas, in wei.
         priority: u128,
@@ -308,6 +308,6 @@ impl Chain {
     pub fn for_network(network: Network) -> Result<Self, TransactionError> {
         let id = network.caip2().strip_prefix("eip155:").and_then(|id| id.parse().ok());
         id.map(|id| Self { network, id })
-            .ok_or_else(|| TransactionError(format!("{network} is not an EVM network")))
+            .ok_or_else(|| bad(format!("{network} is not an EVM network")))
     }
 }

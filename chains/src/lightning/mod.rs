@@ -32,7 +32,7 @@ use bitcoin::secp256k1::PublicKey;
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network, TransferId, deposit::BlockRef,
-    key::Protocol, wallet::ConflictKey,
+    key::Protocol, reasons, wallet::ConflictKey,
 };
 
 /// The [`ChainFamily`] for Lightning on Bitcoin mainnet and regtest.
@@ -113,7 +113,7 @@ impl ChainFamily for Lightning {
         // With a different transfer ID, this instruction wouldn't conflict with the transfer's
         // others.
         if context.transfer != Some(order.transfer) {
-            return Err(bad("the instruction is for another transfer"));
+            return Err(reasons::transaction_transfer_mismatch().into());
         }
         let network = context.active_wallet.network;
         let request = context.intent.and_then(|intent| intent.request.as_ref());
@@ -121,10 +121,14 @@ impl ChainFamily for Lightning {
             (GateAction::Pay { invoice, .. }, Some(approved)) => {
                 let parsed = invoice::parse(network, invoice.clone()).map_err(bad)?;
                 if parsed.request != *approved {
-                    return Err(bad("the instruction pays another invoice than the approved one"));
+                    return Err(reasons::transaction_invoice_mismatch().into());
                 }
                 if order.start_before > approved.expires_at {
-                    return Err(bad("the instruction expires after its invoice"));
+                    let reason = reasons::transaction_expiry_too_late(
+                        order.start_before,
+                        approved.expires_at,
+                    );
+                    return Err(reason.into());
                 }
                 (parsed.payee, parsed.amount, parsed.request.id)
             }
@@ -142,12 +146,12 @@ impl ChainFamily for Lightning {
                 let to = to.ok_or_else(|| bad("the address isn't in its canonical form"))?;
                 (to, *amount, receipt(order.transfer))
             }
-            (GateAction::Pay { .. }, None) => return Err(bad("no invoice was approved")),
-            (
+            (GateAction::Pay { .. }, None)
+            | (
                 GateAction::Open { .. } | GateAction::Close { .. } | GateAction::Return { .. },
                 Some(_),
             ) => {
-                return Err(bad("an invoice was approved, but the instruction doesn't pay it"));
+                return Err(reasons::transaction_invoice_mismatch().into());
             }
         };
         let cost = order.act.max_fee();
@@ -195,7 +199,7 @@ impl ChainFamily for Lightning {
         if hex::encode(Sha256::digest(&preimage)) == hash {
             Ok(())
         } else {
-            Err(bad("the log has no preimage that proves the payment"))
+            Err(reasons::transaction_preimage_missing().into())
         }
     }
 

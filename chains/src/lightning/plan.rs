@@ -17,7 +17,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Intent, Spends, Timestamp, key::ActiveKey, transfer::TransferRequest,
+    Amount, Intent, Spends, Timestamp, key::ActiveKey, reasons, transfer::TransferRequest,
 };
 
 /// The gate's current state, as far as planning needs it.
@@ -57,25 +57,25 @@ impl Planner for Lightning {
         let tx_params: &LightningTxParams = &tx_params.read()?;
         let attempts = stuck.attempts;
         let obstacle = if stuck.cancels()? {
-            PlanError::not_yet("a Lightning payment can't be recalled")
+            reasons::plan_lightning_not_cancelable()
         } else {
             match order(&attempts.request.intent, stuck.max_fee, tx_params) {
                 Ok(planned) => return Ok(planned),
-                Err(reason) => reason,
+                Err(error) => error.reason(),
             }
         };
         // The transfer expires once the gate can no longer start any of its instructions.
         let mut expires = None;
         for attempt in all_attempts(attempts) {
-            let order =
-                GateInstruction::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
+            let order = GateInstruction::parse(attempt.unsigned.as_slice())
+                .map_err(PlanError::replacement_failed)?;
             expires = expires.max(Some(order.start_before));
         }
         let last = ConflictSet { uses: BTreeSet::new(), expires };
         match last.final_expiry() {
-            Some(final_expiry) if tx_params.now < final_expiry => Err(PlanError::not_yet(format!(
-                "{obstacle}. Its money is available again at {final_expiry}"
-            ))),
+            Some(final_expiry) if tx_params.now < final_expiry => {
+                Err(PlanError::NotYet(reasons::plan_awaiting_expiry(obstacle, final_expiry)))
+            }
             Some(_) | None => Err(PlanError::Expired),
         }
     }
@@ -97,10 +97,7 @@ pub(super) fn order(
     let mut start_before = tx_params.now.plus_seconds(START_WITHIN_S);
     let act = if let Some(request) = &intent.request {
         if tx_params.now >= request.expires_at {
-            let expires_at = request.expires_at;
-            return Err(PlanError::impossible(format!(
-                "the invoice expired at {expires_at} before it was paid"
-            )));
+            return Err(PlanError::Impossible(reasons::plan_invoice_expired(request.expires_at)));
         }
         start_before = start_before.min(request.expires_at);
         GateAction::Pay { invoice: request.text.clone(), max_fee }

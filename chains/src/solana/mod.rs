@@ -29,7 +29,7 @@ use crate::{
 };
 use bitcoin::base58;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol,
+    Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol, reasons,
     wallet::ConflictKey,
 };
 use transaction::{Pays, Transaction};
@@ -105,7 +105,7 @@ impl ChainFamily for Solana {
         if !payers.contains(&transaction.payer)
             || transaction.pays.as_ref().is_some_and(|pays| pays.from != from)
         {
-            return Err(bad("the sender or fee payer is not the address that the transfer uses"));
+            return Err(reasons::transaction_sender_mismatch().into());
         }
         let cost = transaction.cost()?;
         let max_spent = cost.checked_add(Amount::new(native.into()));
@@ -175,9 +175,7 @@ fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, Transact
         Some(mint) => {
             let mut admitted = context.tokens.on(network);
             let listed = admitted.find(|(_, token)| token::mint(network, token) == Some(*mint));
-            listed.map(|(asset, _)| asset).ok_or_else(|| {
-                bad("the policy admits no token of this mint, program and number of decimals")
-            })?
+            listed.map(|(asset, _)| asset).ok_or_else(reasons::transaction_token_not_admitted)?
         }
     };
     let to = encode(&pays.to).map_err(bad)?;

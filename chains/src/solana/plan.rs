@@ -19,8 +19,8 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AddressPath, Amount, BlockHash, Intent, Spends, Tokens, TransferId, key::ActiveKey,
-    transfer::TransferRequest,
+    AddressPath, Amount, BlockHash, Intent, Network, Spends, Tokens, TransferId, key::ActiveKey,
+    reasons, transfer::TransferRequest,
 };
 
 /// The current blockhash and prices, as reported by a node.
@@ -62,7 +62,12 @@ impl Planner for Solana {
         let keys = Keys::derive(&payer.key, from)?;
         let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, tx_params)?;
         let market_price = tx_params.unit_price;
-        let offer = Offer { price: market_price, market_price, max_fee: intent.max_fee };
+        let offer = Offer {
+            network: intent.network(),
+            price: market_price,
+            market_price,
+            max_fee: intent.max_fee,
+        };
         let planned = pay(draft, intent, keys.from, &offer)?;
         check_remainder(payer, request, planned.fee)?;
         Ok((planned, Spends::Balance { own_pays_fee }))
@@ -85,7 +90,8 @@ impl Planner for Solana {
         let market_price = tx_params.unit_price;
         let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
         let price = market_price.max(highest.saturating_mul(2).min(max_price));
-        let offer = Offer { price, market_price, max_fee: stuck.max_fee };
+        let offer =
+            Offer { network: intent.network(), price, market_price, max_fee: stuck.max_fee };
         let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, tx_params)?;
         if stuck.cancels()? {
             planned(&offer.add_to(Transaction { units: NATIVE_UNITS, pays: None, ..draft })?)
@@ -127,8 +133,8 @@ impl Keys {
         tx_params: &SolanaTxParams,
     ) -> Result<Transaction, PlanError> {
         let blockhash = address::decode(tx_params.blockhash.as_str());
-        let blockhash = blockhash
-            .ok_or_else(|| PlanError::not_yet("the node's blockhash doesn't have 32 bytes"))?;
+        let blockhash =
+            blockhash.ok_or_else(|| PlanError::NotYet(reasons::plan_node_block_hash_invalid()))?;
         Ok(Transaction {
             transfer,
             own: self.own,
@@ -148,11 +154,13 @@ fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
         return Ok(None);
     }
     let mint = tokens.get(intent.asset).and_then(|token| token::mint(intent.network(), token));
-    Ok(Some(mint.ok_or_else(|| bad(format!("the policy has no token {}", intent.asset)))?))
+    let unknown = || PlanError::Impossible(reasons::transaction_asset_not_admitted(intent.asset));
+    mint.map(Some).ok_or_else(unknown)
 }
 
 /// The priority fee that an attempt aims to pay. Prices are in micro-lamports per compute unit.
 struct Offer {
+    network: Network,
     price: u64,
     market_price: u64,
     /// The limit on the total cost, in lamports.
@@ -163,14 +171,12 @@ impl Offer {
     /// Sets the transaction's price, lowered if necessary to fit the max fee. Fails if even the
     /// market price doesn't fit.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
-        let Self { price, market_price, max_fee } = *self;
+        let Self { network, price, market_price, max_fee } = *self;
         let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
         let offered = draft.with_capped_price(price, max_fee)?;
-        offered.filter(|offered| offered.unit_price >= market_price).ok_or_else(|| {
-            PlanError::above_max_fee(format!(
-                "it costs {market_cost} lamports now, and {max_fee} are left of the max fee"
-            ))
-        })
+        offered
+            .filter(|offered| offered.unit_price >= market_price)
+            .ok_or_else(|| PlanError::above_max_fee(network, market_cost, max_fee))
     }
 }
 
@@ -183,9 +189,9 @@ fn pay(
 ) -> Result<PlannedTx, PlanError> {
     let offered = offer.add_to(draft)?;
     let arrives = intent.amount_after_fee(offered.cost()?)?;
-    let amount = u64::try_from(arrives.units())
-        .map_err(|_| PlanError::impossible("no account can hold more than 2^64 base units"))?;
-    let to = address::parse(intent.network(), intent.destination.as_str()).map_err(bad)?;
+    let amount = u64::try_from(arrives.units()).map_err(|_| PlanError::out_of_range())?;
+    let to = address::parse(intent.network(), intent.destination.as_str())
+        .map_err(PlanError::invalid_destination)?;
     let token = offered.pays.as_ref().and_then(|pays| pays.token);
     planned(&Transaction { pays: Some(Pays { from, to, amount, token }), ..offered })
 }
@@ -207,8 +213,6 @@ fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Res
     if remainder == 0 || remainder >= MIN_BALANCE {
         return Ok(());
     }
-    Err(PlanError::WouldFail(format!(
-        "{remainder} lamports would be left at the address that pays, which must keep {MIN_BALANCE} or \
-         nothing"
-    )))
+    let sol = |lamports| native.amount(Amount::new(lamports));
+    Err(PlanError::WouldFail(reasons::plan_remainder_below_rent(sol(remainder), sol(MIN_BALANCE))))
 }

@@ -217,7 +217,7 @@ fn a_versioned_message_is_refused() {
     for tables in [vec![0], table] {
         let versioned = Bytes([&[0x80][..], legacy.as_slice(), &tables].concat());
         let refusal = withdrawal.judge(versioned).unwrap_err();
-        assert!(refusal.reason.contains("look-up table"), "{refusal}");
+        assert!(refusal.reason.diagnostic().unwrap().contains("look-up table"), "{refusal}");
     }
 }
 

@@ -5,7 +5,7 @@
 //! contract class as well as on the key, and the class depends on the network.
 
 use super::hash::{Word, ZERO, halves, keccak, pedersen, word};
-use crate::{AddressError, KeyError, TransactionError, ethereum::with_checksum};
+use crate::{AddressError, KeyError, TransactionError, ethereum::with_checksum, family::bad};
 use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
 use starknet_types_core::felt::Felt;
 use strongroom_domain::{Address, Network};
@@ -108,7 +108,7 @@ impl Chain {
     /// Returns the parameters of `network`, or an error if it is not a Starknet network.
     pub(super) fn for_network(network: Network) -> Result<Self, TransactionError> {
         if network.namespace() != "starknet" {
-            return Err(TransactionError(format!("{network} is not a Starknet network")));
+            return Err(bad(format!("{network} is not a Starknet network")));
         }
         let is_dev = network == Network::STARKNET_DEV;
         let class = if is_dev { TEST_ACCOUNT_CLASS } else { ACCOUNT_CLASS };

@@ -31,7 +31,7 @@ use crate::{
     family::{bad, check_count},
 };
 use address::Account;
-use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::ConflictKey};
+use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, reasons, wallet::ConflictKey};
 use transaction::{TokenTransfer, Transaction};
 
 /// The [`ChainFamily`] of Starknet's mainnet and testnets.
@@ -79,7 +79,7 @@ impl ChainFamily for Starknet {
         let mut strk_spent = cost;
         if let Some(TokenTransfer { token, to, amount }) = transaction.pays {
             let asset = asset_of(context.tokens, network, &token)
-                .ok_or_else(|| bad("the policy admits no token with this contract"))?;
+                .ok_or_else(reasons::transaction_token_not_admitted)?;
             if asset.is_native() {
                 strk_spent = strk_spent.checked_add(amount).ok_or_else(overflow)?;
             }

@@ -15,7 +15,8 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Bytes, Intent, Network, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
+    Amount, Bytes, Intent, Network, Spends, Tokens, key::ActiveKey, reasons,
+    transfer::TransferRequest,
 };
 
 /// The gas prices of the latest block, in fri per unit.
@@ -87,7 +88,7 @@ impl Planner for Starknet {
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: &StarknetTxParams = &tx_params.read()?;
         let sender = context.sender();
-        let account = account(sender).map_err(PlanError::not_yet)?;
+        let account = account(sender).map_err(PlanError::replacement_failed)?;
         let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
         let prices = earlier.iter().map(|transaction| transaction.l2_gas().price);
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
@@ -96,8 +97,7 @@ impl Planner for Starknet {
         let offer = Offer {
             tx_params,
             gas,
-            nonce: nonce
-                .ok_or_else(|| PlanError::not_yet("there is no earlier attempt to replace"))?,
+            nonce: nonce.ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))?,
             min_price: min_replacement_price(prices.max().unwrap_or_default()),
             max_fee: stuck.max_fee,
         };
@@ -152,15 +152,10 @@ impl Offer<'_> {
     /// replacement needs and capped by the max fee.
     ///
     /// Fails if the max fee doesn't cover the current prices or the replacement's minimum.
-    fn bounds(&self) -> Result<Bounds, PlanError> {
+    fn bounds(&self, network: Network) -> Result<Bounds, PlanError> {
         // Nonce 0 is the account's deployment, so its first payment has nonce 1.
         let is_first = self.nonce == 1;
-        let above_max_fee = |fee: Amount| {
-            PlanError::AboveMaxFee(format!(
-                "it costs up to {fee} fri, above the max fee of {}",
-                self.max_fee
-            ))
-        };
+        let above_max_fee = |fee| PlanError::above_max_fee(network, fee, self.max_fee);
         let bounds_at = |percent| bounds(self.tx_params, self.gas, percent);
         let current_cost = bounds_at(100).and_then(|bounds| cost(&bounds, is_first));
         let current_cost = current_cost.ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))?;
@@ -183,15 +178,15 @@ impl Offer<'_> {
         sender: Sender<'_>,
         paid: Option<(&Intent, &Tokens)>,
     ) -> Result<PlannedTx, PlanError> {
-        let bounds = self.bounds()?;
-        let account = account(sender).map_err(PlanError::impossible)?;
+        let bounds = self.bounds(sender.network)?;
+        let account = account(sender).map_err(PlanError::build_failed)?;
         let draft = Transaction { nonce: self.nonce, bounds, pays: None };
-        let fee = draft.cost().ok_or_else(|| PlanError::impossible("the fee exceeds 2^128 fri"))?;
+        let fee = draft.cost().ok_or_else(PlanError::out_of_range)?;
         let pays = paid.map(|(intent, tokens)| {
             let asset = intent.asset;
             let to = intent.destination.clone();
             let payment = Payment { asset, to, amount: intent.amount_after_fee(fee)? };
-            token::pays(&payment, tokens).map_err(PlanError::impossible)
+            token::pays(&payment, tokens).map_err(PlanError::from)
         });
         let transaction = Transaction { pays: pays.transpose()?, ..draft };
         Ok(PlannedTx { unsigned: transaction.encode(&account).into(), fee })

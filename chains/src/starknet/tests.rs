@@ -155,7 +155,10 @@ fn only_plain_payments_are_accepted() {
     withdrawal.admit("usdc", &format!("erc20:{usdc}"));
     for Vector { name, unsigned, .. } in others {
         let refusal = withdrawal.judge(unsigned).unwrap_err();
-        assert!(refusal.reason.contains("expected one call"), "{name}: {refusal}");
+        assert!(
+            refusal.reason.diagnostic().unwrap().contains("expected one call"),
+            "{name}: {refusal}"
+        );
     }
 }
 

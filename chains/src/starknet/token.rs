@@ -6,7 +6,7 @@
 use super::{address, hash::Word, transaction::TokenTransfer};
 use crate::{AddressError, Payment, TransactionError, family::bad};
 use starknet_types_core::felt::Felt;
-use strongroom_domain::{Asset, Network, Token, TokenId, Tokens};
+use strongroom_domain::{Asset, Network, Token, TokenId, Tokens, reasons};
 
 const STANDARD: &str = "erc20";
 
@@ -60,7 +60,7 @@ pub fn asset_of(tokens: &Tokens, network: Network, contract: &Word) -> Option<As
 
 /// Converts a payment to the `transfer` call that makes it.
 pub(super) fn pays(payment: &Payment, tokens: &Tokens) -> Result<TokenTransfer, TransactionError> {
-    let unknown = || bad(format!("the policy has no token {}", payment.asset));
+    let unknown = || reasons::transaction_asset_not_admitted(payment.asset);
     let token = contract(payment.asset, tokens).ok_or_else(unknown)?;
     let to = address::parse(payment.asset.network(), payment.to.as_str());
     Ok(TokenTransfer { token, to: to.map_err(bad)?, amount: payment.amount })

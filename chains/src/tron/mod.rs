@@ -26,7 +26,7 @@ use crate::{
     SigningPayload, TransactionError, WalletContext, ethereum::account_of, family::bad,
 };
 use strongroom_domain::{
-    Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, wallet::ConflictKey,
+    Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, reasons, wallet::ConflictKey,
 };
 use transaction::Transaction;
 
@@ -74,16 +74,16 @@ impl ChainFamily for Tron {
             context.transfer.ok_or_else(|| bad("a Tron transaction requires a transfer"))?;
         let parsed = Transaction::parse(unsigned.as_slice())?;
         if parsed.from != account(context.sender())? {
-            return Err(bad("the transaction's sender is not the transfer's source address"));
+            return Err(reasons::transaction_sender_mismatch().into());
         }
         if parsed.transfer_tag != transaction::transfer_tag(transfer) {
-            return Err(bad("the transaction belongs to another transfer"));
+            return Err(reasons::transaction_transfer_mismatch().into());
         }
         let network = context.active_wallet.network;
         let asset = match parsed.token {
             None => network.native_asset(),
             Some(call) => asset_of(context.tokens, network, &call.contract)
-                .ok_or_else(|| bad("the policy admits no token with this contract"))?,
+                .ok_or_else(reasons::transaction_token_not_admitted)?,
         };
         let payment =
             Payment { asset, to: encode(&parsed.to).map_err(bad)?, amount: parsed.amount };

@@ -18,7 +18,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
+    Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, reasons, transfer::TransferRequest,
 };
 
 /// The chain state that a node reports for planning a transaction.
@@ -62,10 +62,11 @@ impl Planner for Tron {
         // The fee limit also caps the use of rented energy, so a limit of 0 would allow no call at
         // all.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
-            return Err(PlanError::AboveMaxFee(format!(
-                "the token's contract needs {energy_cost} sun of energy, plus up to {BANDWIDTH_COST} \
-                for bandwidth: the max fee is {}, and must cover rented energy too",
-                intent.max_fee
+            let trx = |sun| intent.network().native_asset().amount(sun);
+            return Err(PlanError::AboveMaxFee(reasons::plan_energy_above_max_fee(
+                trx(Amount::new(energy_cost.into())),
+                trx(Amount::new(BANDWIDTH_COST.into())),
+                trx(intent.max_fee),
             )));
         }
         let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
@@ -85,14 +86,13 @@ impl Planner for Tron {
         let intent = &stuck.attempts.request.intent;
         let earlier = all_attempts(stuck.attempts);
         let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
-        let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
+        let earlier =
+            earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::replacement_failed)?;
         // Nodes compare the expiry with block time, not the wall clock. Block time stops while the
         // chain is halted, so an old attempt can still pay afterwards. Only a finalized block past
         // the expiry proves that it can't.
         if earlier.iter().any(|earlier| earlier.expires_ms >= tx_params.time_ms) {
-            return Err(PlanError::not_yet(
-                "an earlier attempt can still confirm: no final block is later than its expiry",
-            ));
+            return Err(PlanError::NotYet(reasons::plan_earlier_attempt_live()));
         }
         // Energy is estimated only for the first attempt, so later ones reuse its fee limit.
         let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
@@ -136,25 +136,25 @@ fn pay(
         None
     } else {
         let contract = tokens.get(intent.asset).and_then(|token| token::contract(network, token));
-        let unknown = || PlanError::impossible(format!("the policy has no token {}", intent.asset));
+        let unknown =
+            || PlanError::Impossible(reasons::transaction_asset_not_admitted(intent.asset));
         Some(Call { contract: contract.ok_or_else(unknown)?, fee_limit: max_fees.contract })
     };
     let draft = Transaction {
         block: block(tx_params)
-            .ok_or_else(|| PlanError::not_yet("the node returned an invalid block ID"))?,
+            .ok_or_else(|| PlanError::NotYet(reasons::plan_node_block_hash_invalid()))?,
         expires_ms: tx_params.time_ms.saturating_add(VALID_FOR_MS),
         transfer_tag: transfer_tag(intent.transfer),
         from: account(sender)?,
-        to: address::parse(network, intent.destination.as_str()).map_err(PlanError::impossible)?,
+        to: address::parse(network, intent.destination.as_str())
+            .map_err(PlanError::invalid_destination)?,
         amount: Amount::ZERO,
         token,
     };
     let fee = draft.cost();
     let max_fee = max_fees.total;
     if fee > max_fee {
-        let reason =
-            format!("the payment costs up to {fee} sun, but only {max_fee} is left of the max fee");
-        return Err(PlanError::AboveMaxFee(reason));
+        return Err(PlanError::above_max_fee(network, fee, max_fee));
     }
     let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
     Ok(PlannedTx { unsigned: paid.encode()?.into(), fee })

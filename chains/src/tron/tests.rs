@@ -124,7 +124,10 @@ fn only_plain_payments_are_accepted() {
     withdrawal.admit("usdt", &format!("trc20:{usdt}"));
     for Vector { name, unsigned, .. } in others {
         let refusal = withdrawal.judge(unsigned).unwrap_err();
-        assert!(refusal.reason.contains("expected a payment"), "{name}: {refusal}");
+        assert!(
+            refusal.reason.diagnostic().unwrap().contains("expected a payment"),
+            "{name}: {refusal}"
+        );
     }
 }
 

@@ -241,11 +241,16 @@ pub(super) async fn plan_multisig(
     let selected = Selected::new(payer, request, tx_params)?;
     let mut previous_transactions = BTreeMap::new();
     for utxo in selected.unproven() {
-        let no_node = || PlanError::not_yet(format!("no node of {network} is configured"));
+        let no_node = || PlanError::NotYet(format!("no node of {network} is configured").into());
         let raw = bitcoin_node(nodes, network).ok_or_else(no_node)?.previous(&utxo.outpoint).await;
-        let not_found =
-            || PlanError::not_yet(format!("the node doesn't find UTXO {}", utxo.outpoint));
-        let raw = raw.map_err(PlanError::not_yet)?.ok_or_else(not_found)?;
+        let not_found = || {
+            PlanError::NotYet(strongroom_domain::reasons::plan_previous_transaction_missing(
+                &utxo.outpoint,
+            ))
+        };
+        let raw = raw
+            .map_err(|error| PlanError::NotYet(error.to_string().into()))?
+            .ok_or_else(not_found)?;
         previous_transactions.insert(utxo.outpoint.clone(), Bytes(raw));
     }
     selected.build(request, &previous_transactions)

@@ -59,14 +59,22 @@ pub(super) async fn build_first_attempt(
         plan_multisig(nodes, payer, request, tx_params).await?
     } else {
         planner(network)
-            .map_err(PlanError::impossible)?
+            .map_err(PlanError::build_failed)?
             .plan(payer, request, estimate, tx_params)?
     };
-    let node = nodes.node(network).ok_or_else(|| PlanError::not_yet(no_node(network)))?;
+    let node = nodes
+        .node(network)
+        .ok_or_else(|| PlanError::NotYet(no_node(network).to_string().into()))?;
     let (PlannedTx { unsigned, .. }, _) = &planned;
-    match node.simulate(unsigned).await.map_err(PlanError::not_yet)? {
+    match node
+        .simulate(unsigned)
+        .await
+        .map_err(|error| PlanError::NotYet(error.to_string().into()))?
+    {
         Estimate::Succeeds { .. } => Ok(planned),
-        Estimate::Fails { reason } => Err(PlanError::WouldFail(reason)),
+        Estimate::Fails { reason } => {
+            Err(PlanError::WouldFail(strongroom_domain::reasons::plan_simulation_failed(&reason)))
+        }
     }
 }
 
@@ -204,7 +212,7 @@ impl Transfers {
         // Gas with which one of the wallet's addresses can pay for moving its tokens. An allowance waits in the same way.
         let brings_gas =
             !is_payment && request.intent.asset.is_native() && !request.intent.subtract_fee;
-        let would_fail = |reason: String| format!("the node expects the payment to fail: {reason}");
+        let would_fail = |reason| format!("the node expects the payment to fail: {reason}").into();
         let (reason, role, action) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),
             // Only replacements can expire, and this is the first attempt.
@@ -217,7 +225,7 @@ impl Transfers {
             PlanError::WouldFail(reason) if request.allows().is_some() => {
                 let action = "ask the token's issuer, who may have paused it: the server tries again by itself";
                 (
-                    format!("the node expects the token to reject the allowance: {reason}"),
+                    format!("the node expects the token to reject the allowance: {reason}").into(),
                     Role::Officer,
                     action,
                 )
@@ -225,7 +233,11 @@ impl Transfers {
             PlanError::WouldFail(reason) if request.is_call() => {
                 let action =
                     "cancel the call, or remove the cause: the server tries again by itself";
-                (format!("the node expects the call to fail: {reason}"), Role::Initiator, action)
+                (
+                    format!("the node expects the call to fail: {reason}").into(),
+                    Role::Initiator,
+                    action,
+                )
             }
             PlanError::WouldFail(reason) if is_payment => {
                 let action = "ask the payee to accept it, or cancel the transfer";
@@ -256,7 +268,9 @@ impl Transfers {
             // The job `internal-transfers` asks for another one that is worth the new fees and doesn't fail.
             PlanError::WouldFail(reason)
             | PlanError::AboveMaxFee(reason)
-            | PlanError::Impossible(reason) => return self.fail(id, reason, Vec::new()).await,
+            | PlanError::Impossible(reason) => {
+                return self.fail(id, reason.into(), Vec::new()).await;
+            }
         };
         Ok(self.alert(reason, role, action))
     }

@@ -181,6 +181,7 @@ impl Transfers {
         // Without this simulation, signers would sign one attempt after the other that the node then rejects.
         let node = self.node(network)?;
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
+            let reason = strongroom_domain::reasons::plan_simulation_failed(&reason);
             return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
         }
         if let Some(wait) = self.too_few_admitted(&key, &participants) {
@@ -212,7 +213,7 @@ impl Transfers {
             }
             PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
             PlanError::WouldFail(reason) => {
-                let reason = format!("the node expects the transaction to fail: {reason}");
+                let reason = format!("the node expects the transaction to fail: {reason}").into();
                 (reason, (Role::Initiator, "remove the cause, or propose to cancel the transfer"))
             }
             PlanError::NotYet(reason)

@@ -20,5 +20,7 @@ macro_rules! catalog {
 catalog! {
     general,
     outcomes,
+    planning,
     policy_verdicts,
+    transaction_check,
 }

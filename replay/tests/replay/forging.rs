@@ -229,7 +229,7 @@ async fn a_transaction_uses_the_account_nonce_that_was_set_aside() {
     let (mut ledger, intent) = approved();
     let unsigned = unsigned_tx(&intent, 3).to_bytes();
     ledger.authorize_attempt(1, 1, unsigned, HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "other funds than those reserved").await;
+    assert_violation(&ledger, "reserved for the transfer").await;
 }
 
 #[tokio::test]
@@ -254,7 +254,7 @@ async fn an_address_is_derived_from_its_wallets_key() {
     let mut ledger = scenario::unfunded();
     let stranger = ledger.destination(LTC);
     ledger.derive_address(LTC, Branch::Deposit, 1, stranger).unwrap();
-    assert_violation(&ledger, "the wallet's key doesn't give").await;
+    assert_violation(&ledger, "is not the address that the key").await;
 }
 
 #[tokio::test]

@@ -425,7 +425,7 @@ async fn an_old_signature_for_reserves_is_found_in_the_log() {
     let dir = LogDir::new(&ledger).await;
     let (exit_code, output) = run(&["verify", dir.log.to_str().unwrap()]);
     assert_eq!(exit_code, code(Fault::Violation), "{output}");
-    assert!(output.contains("the wallet's signature for reserves"), "{output}");
+    assert!(output.contains("for the proof of reserves is invalid"), "{output}");
 }
 
 /// What other software needs is in the list of wallets, so auditors needn't trust ours.

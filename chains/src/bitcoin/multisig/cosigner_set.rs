@@ -15,6 +15,7 @@ use strongroom_domain::{
     Bytes, SignerId,
     key::{ActiveKey, CeremonyPlan, Cosigner, Protocol},
     policy::Label,
+    reasons,
 };
 
 /// A multisig key's descriptor, and the zero-based index (place) of each holder's key in it.
@@ -35,9 +36,12 @@ pub enum CosignerSetError {
     /// The key's protocol is not a multisig protocol.
     #[error("a {} key has no cosigners", protocol.name())]
     Protocol { protocol: Protocol },
-    /// A signer's key expression is missing, invalid or not canonical.
-    #[error("signer {signer} published no valid key expression: {reason}")]
-    Signer { signer: SignerId, reason: String },
+    /// A signer's key expression is invalid or not canonical.
+    #[error("signer {signer} published an invalid key expression: {reason}")]
+    Signer { signer: SignerId, reason: KeyExpressionError },
+    /// `signer` has not published its key expression.
+    #[error("signer {signer} has not published its key expression yet")]
+    Unpublished { signer: SignerId },
     /// An external cosigner's key expression is invalid.
     #[error("the key of cosigner {name}: {reason}")]
     Cosigner { name: Label, reason: KeyExpressionError },
@@ -81,9 +85,10 @@ impl CosignerSet {
         let script_type = script_type(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
         let mut signer_keys = Vec::new();
         for signer in &plan.participants {
-            let key = published_key(published.get(signer));
-            signer_keys
-                .push(key.map_err(|reason| CosignerSetError::Signer { signer: *signer, reason })?);
+            let signer = *signer;
+            let bytes = published.get(&signer).ok_or(CosignerSetError::Unpublished { signer })?;
+            let key = published_key(bytes);
+            signer_keys.push(key.map_err(|reason| CosignerSetError::Signer { signer, reason })?);
         }
         let cosigner_keys = cosigners.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let keys = [signer_keys.as_slice(), &cosigner_keys].concat();
@@ -121,11 +126,11 @@ impl CosignerSet {
 }
 
 /// Parses the key expression that a signer published. Rejects any noncanonical form.
-fn published_key(bytes: Option<&Bytes>) -> Result<KeyExpression, String> {
-    let text = str::from_utf8(bytes.ok_or("nothing yet")?.as_slice())
-        .map_err(|error| error.to_string())?;
-    let key = text.parse::<KeyExpression>().map_err(|error| error.to_string())?;
-    if key.to_string() == text { Ok(key) } else { Err("not in its canonical spelling".to_owned()) }
+fn published_key(bytes: &Bytes) -> Result<KeyExpression, KeyExpressionError> {
+    let malformed = |reason| KeyExpressionError::Form { reason };
+    let text = str::from_utf8(bytes.as_slice()).map_err(|_| malformed("not UTF-8"))?;
+    let key: KeyExpression = text.parse()?;
+    if key.to_string() == text { Ok(key) } else { Err(malformed("not in its canonical form")) }
 }
 
 /// Parses an external cosigner's key expression (BIP 380). Rejects any noncanonical form.
@@ -149,7 +154,7 @@ pub(in super::super) fn for_wallet(
 ) -> Result<UnsignedTx, TransactionError> {
     let unsigned = UnsignedTx::parse(chain, unsigned.as_slice()).map_err(bad)?;
     if *unsigned.descriptor() != CosignerSet::from_key(key).map_err(bad)?.descriptor {
-        return Err(bad("the transaction has another descriptor than the wallet"));
+        return Err(reasons::transaction_descriptor_mismatch().into());
     }
     Ok(unsigned)
 }

@@ -7,7 +7,7 @@
 use super::{
     super::{
         BitcoinTxParams, BuildError, CHANGE, Chain, CoinSelection,
-        plan::{select_utxos, spends},
+        plan::{build_reason, select_utxos, spends},
     },
     CosignerSet, Descriptor, UnsignedTx, build,
 };
@@ -35,7 +35,7 @@ impl Selected {
     ) -> Result<Self, PlanError> {
         let fees: BitcoinTxParams = tx_params.read()?;
         let descriptor =
-            CosignerSet::from_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
+            CosignerSet::from_key(&payer.key).map_err(PlanError::build_failed)?.descriptor;
         let plan = select_utxos(payer, request, descriptor.input_weight(), fees)?;
         Ok(Self { descriptor, plan })
     }
@@ -66,9 +66,9 @@ impl Selected {
         let unsigned = built.map_err(|error| {
             // The node returned the wrong transaction, so a retry may succeed.
             if let BuildError::NoPrevious { .. } = error {
-                return PlanError::not_yet(error);
+                return PlanError::NotYet(build_reason(error));
             }
-            PlanError::impossible(error)
+            PlanError::Impossible(build_reason(error))
         })?;
         let planned = PlannedTx { unsigned: unsigned.to_bytes(), fee: self.plan.fee };
         Ok((planned, spends(self.plan)))

@@ -99,7 +99,7 @@ fn selector_collisions_with_transfer_and_approve_are_refused() {
         "many_msg_babbage(bytes1 0x00)".to_owned(),
         format!("sign_szabo_bytecode(bytes16 0x{}, uint128 1)", "00".repeat(16)),
     ] {
-        assert!(call_data(&function).unwrap_err().0.starts_with("selector collision"));
+        assert!(call_data(&function).unwrap_err().to_string().starts_with("selector collision"));
         assert!(Ethereum.check_function(NETWORK, &function.parse().unwrap()).is_err());
     }
 }

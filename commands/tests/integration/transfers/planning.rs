@@ -13,7 +13,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::transfer::{AttemptAuthorized, TransferRequest};
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
-    AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State,
+    AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State, reasons,
 };
 use strongroom_domain_testkit::names::INITIATOR;
 
@@ -182,7 +182,7 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_max_fee() {
     let error = plan(Estimate::Succeeds { gas: 56_000 }).unwrap_err();
     assert!(matches!(error, PlanError::AboveMaxFee(_)), "{error:?}");
     let error = plan(Estimate::Fails { reason: "not now".to_owned() }).unwrap_err();
-    assert_eq!(error, PlanError::WouldFail("not now".to_owned()));
+    assert_eq!(error, PlanError::WouldFail(reasons::plan_simulation_failed("not now")));
 }
 
 /// On Arbitrum, gas also pays for publishing the transaction.

@@ -340,7 +340,7 @@ impl CanceledPayment {
     fn await_cancellation(&self, strongroom: &Deployment) {
         println!("{}: the payment's cancellation waits for blocks", self.network());
         if self.must_expire() {
-            strongroom.desk.waits_for(&self.transfer, "no final block is later");
+            strongroom.desk.waits_for(&self.transfer, "no finalized block");
             return;
         }
         let is_sent = |attempt: &Value| {

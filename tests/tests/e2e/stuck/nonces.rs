@@ -169,7 +169,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
     desk.await_attempt(&second, 1, "broadcast_at");
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    desk.await_alert("the max fee must be raised");
+    desk.await_alert("the max fee allows only");
     desk.await_attempt(&second, 2, "broadcast_at");
 
     desk.cancel_stuck(&first);

@@ -12,8 +12,9 @@ mod event;
 pub use event::*;
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Refusal,
-    Timestamp, TransferId, WalletId, aggregate::EventMisfit, freeze::check_reason,
+    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Reason,
+    Refusal, Timestamp, TransferId, WalletId, aggregate::EventMisfit, freeze::check_reason,
+    reason::AssetAmount, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
@@ -129,10 +130,7 @@ pub struct Charge {
 }
 
 fn overflow() -> Refusal {
-    Refusal::new(
-        ErrorCode::AmountInvalid,
-        "the sum is more than the ledger can hold (2^128 base units)",
-    )
+    Refusal::new(ErrorCode::AmountInvalid, reasons::amount_overflow())
 }
 
 /// Running sums over the accounts in one asset, which reconciliation checks.
@@ -177,7 +175,7 @@ impl Account {
     pub fn active(&self) -> Result<&ActiveAccount, Refusal> {
         self.0
             .as_ref()
-            .ok_or_else(|| Refusal::new(ErrorCode::AccountState, "there is no such account"))
+            .ok_or_else(|| Refusal::new(ErrorCode::AccountState, reasons::account_not_found()))
     }
 }
 
@@ -217,19 +215,21 @@ impl ActiveAccount {
     }
 
     /// Refuses to spend more than is available, or anything at all while the account has an
-    /// overdraft. `spending` is the first clause of the refusal's message.
-    fn check_available(&self, amount: Amount, spending: &str) -> Result<(), Refusal> {
+    /// overdraft. `insufficient` builds the reason from the needed and the available amount.
+    fn check_available(
+        &self,
+        amount: Amount,
+        insufficient: fn(AssetAmount, AssetAmount) -> Reason,
+    ) -> Result<(), Refusal> {
         if !self.overdraft.is_zero() {
-            let reason = format!(
-                "a reorg took back {} that was already spent: cover that first",
-                self.overdraft
-            );
-            return ErrorCode::AccountOverdraft.refuse(reason);
+            return ErrorCode::AccountOverdraft
+                .refuse(reasons::account_overdrawn(self.asset.amount(self.overdraft)));
         }
         if amount > self.available() {
-            let reason =
-                format!("{spending}, but only {} of {} is available", self.available(), self.asset);
-            return ErrorCode::AccountOverdraw.refuse(reason);
+            return ErrorCode::AccountOverdraw.refuse(insufficient(
+                self.asset.amount(amount),
+                self.asset.amount(self.available()),
+            ));
         }
         Ok(())
     }
@@ -261,14 +261,12 @@ impl ActiveAccount {
         amount: Amount,
     ) -> Result<Vec<AccountEvent>, Refusal> {
         if asset != self.asset {
-            let reason =
-                format!("the account is in {}, but the transfer is in {asset}", self.asset);
-            return ErrorCode::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reasons::hold_asset_mismatch(self.asset, asset));
         }
         if self.holds.contains_key(&transfer) {
-            return ErrorCode::HoldState.refuse("this transfer already has a hold");
+            return ErrorCode::HoldState.refuse(reasons::hold_already_placed());
         }
-        self.check_available(amount, &format!("amount and max fee are {amount} together"))?;
+        self.check_available(amount, reasons::insufficient_balance)?;
         Ok(vec![HoldPlaced { transfer, amount }.into()])
     }
 
@@ -279,11 +277,12 @@ impl ActiveAccount {
     ) -> Result<Vec<AccountEvent>, Refusal> {
         let hold = self.hold(transfer)?;
         let Some(more) = amount.checked_sub(hold).filter(|more| !more.is_zero()) else {
-            let reason =
-                format!("the hold is {hold} already: it can only be raised, not set to {amount}");
-            return ErrorCode::HoldState.refuse(reason);
+            return ErrorCode::HoldState.refuse(reasons::hold_not_increased(
+                self.asset.amount(hold),
+                self.asset.amount(amount),
+            ));
         };
-        self.check_available(more, &format!("the hold would grow by {more}"))?;
+        self.check_available(more, reasons::insufficient_balance_for_max_fee)?;
         Ok(vec![HoldRaised { transfer, amount }.into()])
     }
 
@@ -293,9 +292,8 @@ impl ActiveAccount {
         let hold = self.hold(transfer)?;
         let taken = paid.checked_add(fee).ok_or_else(overflow)?;
         if taken > hold {
-            let reason =
-                format!("the transfer took {taken}, which is more than its hold of {hold}");
-            return ErrorCode::HoldState.refuse(reason);
+            return ErrorCode::HoldState
+                .refuse(reasons::hold_exceeded(self.asset.amount(taken), self.asset.amount(hold)));
         }
         let client = LedgerAccount::Client(account);
         let custody = LedgerAccount::Custody(wallet);
@@ -326,7 +324,7 @@ impl ActiveAccount {
         self.holds
             .get(&transfer)
             .copied()
-            .ok_or_else(|| Refusal::new(ErrorCode::HoldState, "this transfer has no hold"))
+            .ok_or_else(|| Refusal::new(ErrorCode::HoldState, reasons::hold_not_found()))
     }
 
     /// Applies an event. Fails if it is impossible in this state, which means that the log is
@@ -416,9 +414,7 @@ impl Aggregate for Account {
             Command::Open { client, asset } if self.0.is_none() => {
                 Ok(vec![Opened { client, asset }.into()])
             }
-            Command::Open { .. } => {
-                ErrorCode::IdTaken.refuse("there is an account with this id already")
-            }
+            Command::Open { .. } => ErrorCode::IdTaken.refuse(reasons::account_already_exists()),
             Command::Restrict(restricted) => {
                 self.active()?;
                 Ok(vec![restricted.into()])
@@ -437,7 +433,7 @@ impl Aggregate for Account {
             Command::BookFrom { account, cause, amount } => {
                 let active_account = self.active()?;
                 active_account
-                    .check_available(amount, &format!("the book transfer takes {amount}"))?;
+                    .check_available(amount, reasons::insufficient_balance_for_book_transfer)?;
                 let client = LedgerAccount::Client(account);
                 let row = (client, LedgerAccount::Clearing, amount, Purpose::BookTransfer);
                 Ok(vec![active_account.posted(cause, journal_entries([row]))])

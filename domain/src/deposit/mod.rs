@@ -11,7 +11,7 @@
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
-    Refusal, Timestamp, WalletId, event::events, text::named_enum,
+    Refusal, Timestamp, WalletId, event::events, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -141,8 +141,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
     if name.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
-    let reason = format!("the name of a place or a block can have at most {MAX_NAME_BYTES} bytes");
-    ErrorCode::DepositState.refuse(reason)
+    ErrorCode::DepositState.refuse(reasons::chain_identifier_too_long(MAX_NAME_BYTES))
 }
 
 impl DepositSeen {
@@ -153,10 +152,8 @@ impl DepositSeen {
             .as_ref()
             .is_some_and(|source_addresses| source_addresses.len() > MAX_SOURCE_ADDRESSES)
         {
-            let reason = format!(
-                "a deposit names at most {MAX_SOURCE_ADDRESSES} source addresses: leave them out"
-            );
-            return ErrorCode::DepositState.refuse(reason);
+            return ErrorCode::DepositState
+                .refuse(reasons::deposit_too_many_source_addresses(MAX_SOURCE_ADDRESSES));
         }
         check_name(self.block.hash.as_str())
     }
@@ -310,10 +307,8 @@ impl Aggregate for Deposit {
             (Self::Confirming(seen), Command::Credit { confirmations, required, is_cleared }) => {
                 let required = seen.required(required);
                 if confirmations < required {
-                    let reason = format!(
-                        "the deposit has {confirmations} confirmations, and needs {required}"
-                    );
-                    return ErrorCode::DepositState.refuse(reason);
+                    return ErrorCode::DepositState
+                        .refuse(reasons::deposit_lacks_confirmations(confirmations, required));
                 }
                 Ok(vec![if is_cleared {
                     Credited { confirmations }.into()
@@ -337,7 +332,7 @@ impl Aggregate for Deposit {
                 Command::Revert,
             ) => Ok(vec![Reverted { block: seen.block.clone() }.into()]),
             (state, _) => {
-                ErrorCode::DepositState.refuse(format!("the deposit is {}", state.name()))
+                ErrorCode::DepositState.refuse(reasons::deposit_wrong_state(state.name()))
             }
         }
     }

@@ -18,9 +18,11 @@ macro_rules! catalog {
 }
 
 catalog! {
+    account,
     general,
     outcomes,
     planning,
     policy_verdicts,
     transaction_check,
+    wallet,
 }

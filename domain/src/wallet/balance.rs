@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId,
-    aggregate::EventMisfit,
+    aggregate::EventMisfit, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -221,7 +221,7 @@ impl Balance {
 
     pub(super) fn reservation(&self, transfer: TransferId) -> Result<&Reservation, Refusal> {
         self.reserved.get(&transfer).ok_or_else(|| {
-            Refusal::new(ErrorCode::WalletReserved, "nothing is reserved for this transfer")
+            Refusal::new(ErrorCode::WalletReserved, reasons::reservation_not_found())
         })
     }
 
@@ -298,8 +298,7 @@ impl Balance {
 
     pub(super) fn receive(&self, received: FundsReceived) -> Result<Vec<WalletEvent>, Refusal> {
         if self.total(received.asset).checked_add(received.amount).is_none() {
-            let reason = "the balance would be more than the ledger can hold (2^128 base units)";
-            return ErrorCode::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reasons::amount_overflow());
         }
         Ok(vec![received.into()])
     }
@@ -307,8 +306,7 @@ impl Balance {
     pub(super) fn reverse(&self, reversed: FundsReversed) -> Result<Vec<WalletEvent>, Refusal> {
         let balance = self.at(reversed.path).balance_in(reversed.asset);
         if balance.missing.checked_add(reversed.amount).is_none() {
-            let reason = "the shortfall would be more than the ledger can hold (2^128 base units)";
-            return ErrorCode::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reasons::amount_overflow());
         }
         Ok(vec![reversed.into()])
     }
@@ -322,25 +320,25 @@ impl Balance {
                 return Ok(Vec::new());
             }
             let reason = match reservation.account_nonce {
-                Some(nonce) => format!("this transfer already has account nonce {nonce}"),
-                None => "other funds are reserved for this transfer".to_owned(),
+                Some(nonce) => reasons::nonce_already_reserved(nonce),
+                None => reasons::reservation_mismatch(),
             };
             return ErrorCode::WalletReserved.refuse(reason);
         }
         let next = self.at(reserved.from).lowest_nonce();
         if reserved.account_nonce.is_some_and(|nonce| nonce != next) {
-            return ErrorCode::WalletReserved.refuse(format!("the next account nonce is {next}"));
+            return ErrorCode::WalletReserved.refuse(reasons::nonce_not_next(next));
         }
         if reserved.account_nonce == Some(u64::MAX) {
-            return ErrorCode::WalletReserved
-                .refuse("no transaction can have this nonce (EIP-2681)");
+            return ErrorCode::WalletReserved.refuse(reasons::nonces_exhausted());
         }
         for (asset, sum) in &reserved.sums {
             let free = self.at(wanted.payer(*asset)).balance_in(*asset).free();
             if *sum > free {
-                let reason =
-                    format!("payment and max fee need {sum} of {asset}, but only {free} is free");
-                return ErrorCode::WalletFunds.refuse(reason);
+                return ErrorCode::WalletFunds.refuse(reasons::wallet_balance_insufficient(
+                    asset.amount(*sum),
+                    asset.amount(free),
+                ));
             }
         }
         Ok(vec![reserved.into()])
@@ -364,15 +362,16 @@ impl Balance {
         let before = |asset: &Asset| reservation.sums.get(asset).copied().unwrap_or_default();
         let is_more = raised.sums.iter().all(|(asset, sum)| *sum >= before(asset));
         if !is_more || raised.sums == reservation.sums {
-            return ErrorCode::WalletReserved.refuse("as much is already reserved");
+            return ErrorCode::WalletReserved.refuse(reasons::reservation_not_increased());
         }
         for (asset, sum) in &raised.sums {
             let more = sum.checked_sub(before(asset));
             let free = self.at(reservation.payer(*asset)).balance_in(*asset).free();
             if more.is_none_or(|more| more > free) {
-                let reason =
-                    format!("{sum} of {asset} would be reserved, but only {free} more is free");
-                return ErrorCode::WalletFunds.refuse(reason);
+                return ErrorCode::WalletFunds.refuse(reasons::reservation_increase_unfunded(
+                    asset.amount(*sum),
+                    asset.amount(free),
+                ));
             }
         }
         Ok(vec![raised.into()])

@@ -190,9 +190,8 @@ impl FromStr for OutPoint {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        let refuse = || {
-            TextError(format!("`{text}` is not an outpoint: expected `<64 hex digits>:<number>`"))
-        };
+        let refuse =
+            || TextError(format!("invalid outpoint `{text}`: expected `<64 hex digits>:<index>`"));
         let (txid, vout) = text.split_once(':').ok_or_else(refuse)?;
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         let number: u32 = vout.parse().map_err(|_| refuse())?;

@@ -210,7 +210,7 @@ impl<'de> Deserialize<'de> for FreeUtxos {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let utxos = Vec::<Utxo>::deserialize(deserializer)?;
         Self::from_list(utxos)
-            .ok_or_else(|| D::Error::custom("the UTXOs are more than 2^128 base units"))
+            .ok_or_else(|| D::Error::custom("the total value of the UTXOs overflows 128 bits"))
     }
 }
 

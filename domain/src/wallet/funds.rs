@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
-    aggregate::EventMisfit, transfer::TransferRequest,
+    aggregate::EventMisfit, reasons, transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,7 +119,7 @@ impl Funds {
     pub fn utxos(&self) -> Result<&UtxoSet, Refusal> {
         match self {
             Self::Utxos(utxos) => Ok(utxos),
-            Self::Balance(_) => ErrorCode::WalletState.refuse("this wallet's network has no UTXOs"),
+            Self::Balance(_) => ErrorCode::WalletState.refuse(reasons::wallet_not_utxo_based()),
         }
     }
 
@@ -127,9 +127,7 @@ impl Funds {
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
-            Self::Utxos(_) => {
-                ErrorCode::WalletState.refuse("this wallet's network has no accounts")
-            }
+            Self::Utxos(_) => ErrorCode::WalletState.refuse(reasons::wallet_not_account_based()),
         }
     }
 
@@ -290,10 +288,8 @@ impl Funds {
         if let (Self::Utxos(utxos), SpentFunds::Utxos(spent)) = (self, &restored.spent)
             && let Some(utxo) = spent.iter().find(|utxo| utxos.lists(&utxo.outpoint))
         {
-            return ErrorCode::WalletReserved.refuse(format!(
-                "the UTXO {} was added to the wallet again after this transfer spent it: revert that deposit first",
-                utxo.outpoint
-            ));
+            return ErrorCode::WalletReserved
+                .refuse(reasons::spent_utxo_deposited_again(&utxo.outpoint));
         }
         Ok(vec![restored.into()])
     }
@@ -311,17 +307,14 @@ impl Funds {
                 if lost.is_empty()
                     || lost.iter().any(|outpoint| !reservation.contains_key(outpoint))
                 {
-                    return ErrorCode::WalletReserved.refuse(
-                        "name the UTXOs that are reserved for this transfer and that others have \
-                         spent",
-                    );
+                    return ErrorCode::WalletReserved.refuse(reasons::lost_utxos_not_reserved());
                 }
                 let distinct: BTreeSet<_> = lost.iter().cloned().collect();
                 let removed = distinct.into_iter().flat_map(|outpoint| utxos.remove(outpoint));
                 Ok(removed.chain([UtxosReleased { transfer }.into()]).collect())
             }
             Self::Balance(_) if !lost.is_empty() => {
-                ErrorCode::WalletReserved.refuse("name no UTXOs: this wallet's network has none")
+                ErrorCode::WalletReserved.refuse(reasons::wallet_not_utxo_based())
             }
             Self::Balance(_) => self.spend(transfer, AssetAmounts::new()),
         }
@@ -339,7 +332,7 @@ impl Funds {
 impl UtxoSet {
     fn reservation(&self, transfer: TransferId) -> Result<&BTreeMap<OutPoint, Utxo>, Refusal> {
         self.reserved.get(&transfer).ok_or_else(|| {
-            Refusal::new(ErrorCode::WalletReserved, "no UTXOs are reserved for this transfer")
+            Refusal::new(ErrorCode::WalletReserved, reasons::reservation_not_found())
         })
     }
 
@@ -356,12 +349,10 @@ impl UtxoSet {
 
     pub(super) fn add(&self, utxo: Utxo) -> Result<Vec<WalletEvent>, Refusal> {
         if self.contains(&utxo.outpoint) {
-            let reason = format!("the wallet already has the UTXO {}", utxo.outpoint);
-            return ErrorCode::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reasons::utxo_already_in_wallet(&utxo.outpoint));
         }
         if !self.free.has_room_for(&utxo) {
-            let reason = "the UTXOs would be more than the ledger can hold (2^128 base units)";
-            return ErrorCode::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reasons::amount_overflow());
         }
         Ok(vec![UtxoAdded { utxo }.into()])
     }
@@ -383,15 +374,13 @@ impl UtxoSet {
             if reservation.keys().collect::<BTreeSet<_>>() == wanted {
                 return Ok(Vec::new());
             }
-            let reason = "other UTXOs are reserved for this transfer: each attempt must spend the \
-                           same";
-            return ErrorCode::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reasons::reservation_mismatch());
         }
         if wanted.is_empty() || wanted.len() != reserved.outpoints.len() {
-            return ErrorCode::WalletReserved.refuse("name at least one UTXO, and none twice");
+            return ErrorCode::WalletReserved.refuse(reasons::utxo_selection_invalid());
         }
         if let Some(taken) = wanted.iter().find(|outpoint| !self.free.contains_key(**outpoint)) {
-            return ErrorCode::WalletReserved.refuse(format!("the UTXO {taken} is not free"));
+            return ErrorCode::WalletReserved.refuse(reasons::utxo_not_available(taken));
         }
         Ok(vec![reserved.into()])
     }

@@ -23,7 +23,7 @@ pub use tier::{ParticipantCounts, Tier};
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
     ErrorCode, FundsModel, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId,
-    WalletId, max_internal_transfer_cost,
+    WalletId, max_internal_transfer_cost, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,7 +119,7 @@ impl Wallet {
     pub fn active(&self) -> Result<&ActiveWallet, Refusal> {
         self.0
             .as_ref()
-            .ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
+            .ok_or_else(|| Refusal::new(ErrorCode::WalletState, reasons::wallet_not_found()))
     }
 
     /// If `transfer` is a gas top-up of the address `to`, records that, so that the same deposit
@@ -157,12 +157,9 @@ impl ActiveWallet {
 
     /// Returns the approved key rotation, or [`ErrorCode::InternalTransfer`] if there is none.
     pub fn rotation(&self) -> Result<&RotationApproved, Refusal> {
-        self.rotation.as_ref().ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::InternalTransfer,
-                "no quorum has agreed that this wallet is rotated",
-            )
-        })
+        self.rotation
+            .as_ref()
+            .ok_or_else(|| Refusal::new(ErrorCode::InternalTransfer, reasons::wallet_not_rotated()))
     }
 
     /// Returns the remainder of `asset` that is too small for rotation transfers to move. Users can
@@ -202,8 +199,7 @@ impl ActiveWallet {
     pub fn check_not_rotated(&self) -> Result<(), Refusal> {
         let Some(approved) = &self.rotation else { return Ok(()) };
         let successor = approved.rotation.successor;
-        let reason = format!("the wallet was rotated: its successor is wallet {successor}");
-        ErrorCode::WalletRotated.refuse(reason)
+        ErrorCode::WalletRotated.refuse(reasons::wallet_rotated(successor))
     }
 
     /// Decides a key rotation. A repeated rotation may change the terms, for example to allow
@@ -211,8 +207,7 @@ impl ActiveWallet {
     fn rotate(&self, approved: RotationApproved) -> Result<Vec<WalletEvent>, Refusal> {
         let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
         if earlier == Some(approved.rotation) {
-            let reason = "the wallet is already rotated on exactly these terms";
-            return ErrorCode::WalletRotated.refuse(reason);
+            return ErrorCode::WalletRotated.refuse(reasons::rotation_unchanged());
         }
         if earlier.is_some_and(|earlier| earlier.successor != approved.rotation.successor) {
             self.check_not_rotated()?;
@@ -226,15 +221,14 @@ impl ActiveWallet {
         let has_nonces = network.funds() == FundsModel::AccountWithNonce;
         if has_nonces != reserved.account_nonce.is_some() {
             let reason = if has_nonces {
-                format!("every transaction on {network} has an account nonce")
+                reasons::nonce_required(network)
             } else {
-                format!("transactions on {network} have no account nonces")
+                reasons::nonce_not_supported(network)
             };
             return ErrorCode::WalletReserved.refuse(reason);
         }
         if has_nonces && reserved.own_pays_fee {
-            let reason = format!("on {network} the sender of a transaction pays its fee");
-            return ErrorCode::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reasons::fee_payer_not_supported(network));
         }
         balance.reserve(reserved)
     }
@@ -246,24 +240,19 @@ impl ActiveWallet {
             self.check_not_rotated()?;
         }
         if is_deposit != derived.account.is_some() {
-            let reason = "deposit addresses belong to an account, change addresses to none";
-            return ErrorCode::AddressState.refuse(reason);
+            return ErrorCode::AddressState.refuse(reasons::address_account_invalid());
         }
         if !is_deposit && !self.network.funds().has_utxos() {
-            let reason = format!(
-                "transactions on {} have no change, so they need no change address",
-                self.network
-            );
-            return ErrorCode::AddressState.refuse(reason);
+            return ErrorCode::AddressState
+                .refuse(reasons::change_address_not_supported(self.network));
         }
         let next = self.addresses.next_index(branch);
         if self.addresses.contains_key(&derived.address) || index != next {
-            let reason = format!("the next address must be a new one, with index {next}");
-            return ErrorCode::AddressState.refuse(reason);
+            return ErrorCode::AddressState.refuse(reasons::address_not_next(next));
         }
         // BIP 32 indexes from 2^31 are hardened, so they can't be derived from the public key.
         if index >= 1 << 31 {
-            return ErrorCode::AddressState.refuse("the branch has no further addresses");
+            return ErrorCode::AddressState.refuse(reasons::addresses_exhausted());
         }
         Ok(vec![derived.into()])
     }
@@ -277,9 +266,7 @@ impl Aggregate for Wallet {
     fn decide(&self, command: Command) -> Result<Vec<WalletEvent>, Refusal> {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
-            Command::Create(_) => {
-                ErrorCode::IdTaken.refuse("there is a wallet with this id already")
-            }
+            Command::Create(_) => ErrorCode::IdTaken.refuse(reasons::wallet_already_exists()),
             Command::Derive(derived) => self.active()?.derive(derived),
             Command::AddUtxo(utxo) => self.active()?.funds.utxos()?.add(utxo),
             Command::RemoveUtxo(outpoint) => Ok(self.active()?.funds.utxos()?.remove(outpoint)),

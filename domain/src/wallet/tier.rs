@@ -12,6 +12,7 @@ use crate::{
     ErrorCode, KeyId, Refusal, SignerId, State,
     governance::ActiveGovernance,
     key::{ActiveKey, Ceremony, Key, KeyRequest},
+    reasons,
     text::named_enum,
 };
 use std::collections::BTreeSet;
@@ -91,19 +92,13 @@ impl ParticipantCounts {
             return Ok(());
         }
         let Self { needed, all, connected, blind, also_hot } = *self;
-        let (count, what, remedy) = if blind >= needed {
-            (blind, "don't read the log", "replace one of them by a signer")
+        ErrorCode::WalletTier.refuse(if blind >= needed {
+            reasons::tier_too_many_blind_cosigners(tier.name(), blind, all, needed)
         } else if tier == Tier::Cold {
-            (connected, "are connected", "make one of them an offline signer")
+            reasons::tier_too_many_connected_signers(connected, all, needed)
         } else {
-            (also_hot, "also hold the key of a hot wallet", "give one of them no hot key")
-        };
-        let reason = format!(
-            "the wallet can't be {}: {count} of {all} participants {what}, and {needed} signatures \
-             are enough: {remedy}",
-            tier.name()
-        );
-        ErrorCode::WalletTier.refuse(reason)
+            reasons::tier_too_many_hot_signers(tier.name(), also_hot, all, needed)
+        })
     }
 
     /// Returns how many witnesses any two checkpoints must share before this key is used.

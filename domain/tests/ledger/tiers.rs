@@ -11,6 +11,7 @@ use strongroom_domain::{
     governance::{GovernanceConfig, SignerChange, SignerConnectivity},
     key::{Joining, KeyChange},
     proposal::Subject,
+    reasons,
     wallet::Tier,
 };
 use uuid::Uuid;
@@ -64,7 +65,7 @@ fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
     let mut ledger = institution(&[1, 2], |_| ());
     let refused = wallet(&mut ledger, &[1, 3, 4], Tier::Cold).unwrap_err();
     assert_eq!(refused.code, ErrorCode::WalletTier);
-    assert!(refused.reason.contains("2 of 3 participants are connected"), "{refused}");
+    assert_eq!(*refused.reason.root_cause(), reasons::tier_too_many_connected_signers(2, 3, 2));
     ledger.execute(create(WALLET, KEY, Tier::Warm)).unwrap();
 }
 

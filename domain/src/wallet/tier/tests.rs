@@ -34,14 +34,10 @@ fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
 }
 
 #[test]
-fn a_refusal_names_the_numbers_and_a_solution() {
+fn a_refusal_reports_the_participant_counts() {
     let refused = counts(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
     assert_eq!(refused.code, ErrorCode::WalletTier);
-    assert_eq!(
-        refused.reason.to_string(),
-        "the wallet can't be cold: 2 of 3 participants are connected, and 2 signatures are \
-         enough: make one of them an offline signer"
-    );
+    assert_eq!(refused.reason, reasons::tier_too_many_connected_signers(2, 3, 2));
 }
 
 /// Forking the log to get a transfer paid twice must take at least as many malicious parties as the

@@ -10,7 +10,7 @@ mod web_authn;
 #[cfg(test)]
 mod tests;
 
-use crate::{Bytes, ErrorCode, Refusal, approval_message};
+use crate::{Bytes, ErrorCode, Refusal, approval_message, reasons};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
@@ -91,11 +91,12 @@ impl ApprovalKey {
     pub fn check(&self) -> Result<(), Refusal> {
         match self {
             Self::Ed25519 { key } if !approval_message::is_public_key(key) => {
-                ErrorCode::ApprovalKeyInvalid.refuse(format!("{key} is not an Ed25519 public key"))
+                ErrorCode::ApprovalKeyInvalid
+                    .refuse(reasons::approval_key_not_ed25519(key.to_string()))
             }
             Self::P256 { key } | Self::WebAuthn { key, .. } if p256_key(key).is_none() => {
-                let reason = format!("{key} is not a compressed P-256 public key of 33 bytes");
-                ErrorCode::ApprovalKeyInvalid.refuse(reason)
+                ErrorCode::ApprovalKeyInvalid
+                    .refuse(reasons::approval_key_not_p256(key.to_string()))
             }
             Self::WebAuthn { credential, rp_id, origin, .. } => {
                 web_authn::check_names(credential, rp_id, origin)

@@ -5,7 +5,7 @@
 //! are not checked, because synced passkeys have none. Section numbers refer to Level 2 unless
 //! noted.
 
-use crate::{Bytes, Digest, ErrorCode, Refusal};
+use crate::{Bytes, Digest, ErrorCode, Refusal, reasons};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::Deserialize;
@@ -96,9 +96,9 @@ fn is_authenticator_data_valid(authenticator_data: &Bytes, rp_id: &str) -> bool 
 /// Checks that a passkey's credential ID, relying party ID and origin are well-formed, and that the
 /// origin belongs to the relying party.
 pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Result<(), Refusal> {
-    let refuse = |reason: String| ErrorCode::ApprovalKeyInvalid.refuse(reason);
+    let refuse = |reason| ErrorCode::ApprovalKeyInvalid.refuse(reason);
     if !(1..=MAX_CREDENTIAL_BYTES).contains(&credential.as_slice().len()) {
-        return refuse(format!("a credential id has 1 to {MAX_CREDENTIAL_BYTES} bytes"));
+        return refuse(reasons::passkey_credential_id_invalid(MAX_CREDENTIAL_BYTES));
     }
     let (host, port) = match origin.split_once("://") {
         Some(("https", authority)) => authority.split_once(':').unwrap_or((authority, "")),
@@ -106,13 +106,11 @@ pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Resu
         Some(("http", authority)) => {
             let (host, port) = authority.split_once(':').unwrap_or((authority, ""));
             if host != "localhost" {
-                return refuse(format!(
-                    "{origin} must use https: only localhost may do without it"
-                ));
+                return refuse(reasons::passkey_origin_not_https(origin));
             }
             (host, port)
         }
-        _ => return refuse(format!("`{}` is not an https origin", origin.escape_debug())),
+        _ => return refuse(reasons::passkey_origin_not_https(origin)),
     };
     let is_host = |host: &str| {
         let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-.".contains(&b);
@@ -121,16 +119,12 @@ pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Resu
     let is_port_valid = port.is_empty() && !origin.ends_with(':')
         || port.parse::<u16>().is_ok_and(|n| n.to_string() == port);
     if !is_host(host) || !is_host(rp_id) || !is_port_valid {
-        return refuse(format!(
-            "`{}` with relying party `{}`: expected https://host or https://host:port, lower case",
-            origin.escape_debug(),
-            rp_id.escape_debug()
-        ));
+        return refuse(reasons::passkey_origin_malformed(origin, rp_id));
     }
     let belongs = host == rp_id || host.strip_suffix(rp_id).is_some_and(|rest| rest.ends_with('.'));
     if belongs {
         Ok(())
     } else {
-        refuse(format!("{origin} does not belong to the relying party {rp_id}"))
+        refuse(reasons::passkey_origin_outside_relying_party(origin, rp_id))
     }
 }

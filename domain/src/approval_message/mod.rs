@@ -35,6 +35,7 @@ use crate::{
     approval_key::VoteEvidence,
     labels::{LabelTarget, Labels},
     proposal::Votes,
+    reasons,
 };
 use ed25519_dalek::{Signature, VerifyingKey};
 
@@ -156,12 +157,11 @@ fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<Veri
     let user =
         state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
     let Some(key) = user.approval_key(key) else {
-        let reason = format!("{key} is not an approval key of {approver}");
-        return ErrorCode::ApprovalKeyUnknown.refuse(reason);
+        return ErrorCode::ApprovalKeyUnknown
+            .refuse(reasons::vote_key_not_enrolled(key.to_string(), approver));
     };
     if !key.verify(text, evidence) {
-        let reason = "this key did not sign this vote on the proposal's present approval message";
-        return ErrorCode::ApprovalSignature.refuse(reason);
+        return ErrorCode::ApprovalSignature.refuse(reasons::vote_signature_invalid());
     }
     Ok(VerifiedVote {
         signed: signed.clone(),

@@ -6,13 +6,13 @@
 //! never in the log. An *epoch* numbers one generation of the key's shares.
 
 use super::{ActiveKey, BackedUp, KeyEvent, KeyScheme, Protocol, RecoveryDrilled};
-use crate::{ErrorCode, Refusal, SignerId};
+use crate::{ErrorCode, Reason, Refusal, SignerId, reasons};
 use std::collections::BTreeSet;
 
 /// The maximum number of shard holders for one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::KeyBackup.refuse(reason)
 }
 
@@ -26,20 +26,16 @@ impl ActiveKey {
     /// current.
     fn check_share(&self, signer: SignerId, epoch: u32) -> Result<(), Refusal> {
         if self.plan.protocol.scheme() == KeyScheme::Multisig {
-            return refuse(
-                "a cosigner's key is not a share, and has no backup: if one is lost, the others \
-                 move everything to another wallet (a rotation)",
-            );
+            return refuse(reasons::backup_of_multisig_key());
         }
         if self.plan.protocol.scheme() != KeyScheme::Threshold {
-            return refuse("only shares can be backed up, and this key has none");
+            return refuse(reasons::backup_requires_mpc_key());
         }
         if self.index_of(signer).is_none() {
-            return refuse(format!("signer {signer} does not hold the key"));
+            return refuse(reasons::signer_holds_no_share(signer));
         }
         if epoch != self.epoch {
-            let current = self.epoch;
-            return refuse(format!("the shares in use are those of epoch {current}, not {epoch}"));
+            return refuse(reasons::key_epoch_not_current(self.epoch, epoch));
         }
         Ok(())
     }
@@ -51,27 +47,25 @@ impl ActiveKey {
         let threshold = usize::from(*threshold);
         let distinct: BTreeSet<_> = officers.iter().collect();
         if distinct.len() != officers.len() {
-            return refuse("an officer is named twice, but each can have only one shard");
+            return refuse(reasons::backup_officer_duplicate());
         }
         if threshold < 2 || threshold > officers.len() || officers.len() > MAX_OFFICERS {
-            return refuse(format!(
-                "a backup takes 2 to {MAX_OFFICERS} officers, at least 2 of whom restore it; this \
-                 is {threshold} of {}",
-                officers.len()
+            return refuse(reasons::backup_threshold_invalid(
+                threshold,
+                officers.len(),
+                MAX_OFFICERS,
             ));
         }
         let length = point_length(self.plan.protocol);
         if commitment.len() != threshold || commitment.iter().any(|point| point.0.len() != length) {
-            return refuse(format!(
-                "the commitment must have {threshold} points of {length} bytes"
-            ));
+            return refuse(reasons::backup_commitment_malformed(threshold, length));
         }
         match self.backups.get(signer) {
             // A retry of the same command is a no-op.
             Some(backup) if *backup == backed_up => Ok(Vec::new()),
             // An older backup can't replace a newer one.
             Some(backup) if backup.taken_at >= backed_up.taken_at => {
-                refuse(format!("the signer already made a backup at {}", backup.taken_at))
+                refuse(reasons::backup_not_newer(backup.taken_at))
             }
             Some(_) | None => Ok(vec![backed_up.into()]),
         }
@@ -82,22 +76,19 @@ impl ActiveKey {
         let RecoveryDrilled { signer, epoch, officers, taken_at, .. } = &drilled;
         self.check_share(*signer, *epoch)?;
         let Some(backup) = self.backups.get(signer).filter(|backup| backup.epoch == *epoch) else {
-            return refuse("there is no backup of that share");
+            return refuse(reasons::drill_backup_missing());
         };
         let distinct: BTreeSet<_> = officers.iter().collect();
         let have_shards = officers.iter().all(|officer| backup.officers.contains(officer));
         let are_enough = distinct.len() >= usize::from(backup.threshold);
         if !have_shards || !are_enough || distinct.len() != officers.len() {
-            return refuse(format!(
-                "a drill takes the shards of {} of the backup's officers",
-                backup.threshold
-            ));
+            return refuse(reasons::drill_officers_invalid(backup.threshold));
         }
         match self.drilled.get(signer) {
             Some(last) if last == taken_at => Ok(Vec::new()),
             // Otherwise an old drill could be replayed as a new one indefinitely.
-            Some(last) if last > taken_at => refuse(format!("the last drill was at {last}")),
-            _ if *taken_at < backup.taken_at => refuse("the backup was made after that drill"),
+            Some(last) if last > taken_at => refuse(reasons::drill_not_newer(*last)),
+            _ if *taken_at < backup.taken_at => refuse(reasons::drill_predates_backup()),
             Some(_) | None => Ok(vec![drilled.into()]),
         }
     }

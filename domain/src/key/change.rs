@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMisfit,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,19 +85,17 @@ impl KeyChange {
         &self,
         active: &ActiveKey,
     ) -> Result<BTreeMap<u16, SignerId>, Refusal> {
-        let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
+        let refuse_plan = |reason| ErrorCode::CeremonyPlan.refuse(reason);
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
-            let reason = "a multisig key has no shares: to change its cosigners, rotate its \
-                           wallet to one with other cosigners";
-            return refuse_plan(reason.to_owned());
+            return refuse_plan(reasons::key_change_of_multisig_key());
         }
         if active.plan.protocol.scheme() != KeyScheme::Threshold {
-            return refuse_plan("only an MPC key can have its shares changed".to_owned());
+            return refuse_plan(reasons::key_change_requires_mpc_key());
         }
         if let Some(non_participant) =
             self.dropped.iter().find(|id| active.index_of(**id).is_none())
         {
-            return refuse_plan(format!("signer {non_participant} does not hold the key"));
+            return refuse_plan(reasons::signer_holds_no_share(*non_participant));
         }
         let mut after = active.participants.clone();
         after.retain(|_, participant| !self.dropped.contains(participant));
@@ -104,35 +103,30 @@ impl KeyChange {
         if let Some(joining) = self.joining {
             if active.index_of(joining.signer).is_some() && !self.dropped.contains(&joining.signer)
             {
-                return refuse_plan(format!("signer {} holds the key already", joining.signer));
+                return refuse_plan(reasons::signer_already_holds_share(joining.signer));
             }
             let former_participant = active.participants.get(&joining.index);
             let replaces_dropped =
                 former_participant.is_some_and(|participant| self.dropped.contains(participant));
             let first_free = (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
             if !replaces_dropped && Some(joining.index) != first_free {
-                return refuse_plan(format!(
-                    "the joining signer gets the number of a dropped one, or the first free \
-                     number, not {}",
-                    joining.index
-                ));
+                return refuse_plan(reasons::reshare_index_invalid(joining.index));
             }
             after.insert(joining.index, joining.signer);
         }
         let threshold = usize::from(active.plan.threshold);
         if after.len() < threshold || after.len() > MAX_PARTICIPANTS {
-            return refuse_plan(format!(
-                "{} signers would hold the key, but it needs {threshold} to {MAX_PARTICIPANTS}",
-                after.len()
+            return refuse_plan(reasons::reshare_participant_count_invalid(
+                after.len(),
+                threshold,
+                MAX_PARTICIPANTS,
             ));
         }
         // Threshold ECDSA requires contiguous participant indices
         // (docs/decisions/0029-threshold-ecdsa.md).
         let has_no_gaps = (1..).zip(after.keys()).all(|(number, index)| number == *index);
         if active.plan.protocol == Protocol::Dkls23Secp256k1 && !has_no_gaps {
-            let reason = "only the last participant of a threshold ECDSA key can be dropped without a \
-                           replacement";
-            return refuse_plan(reason.to_owned());
+            return refuse_plan(reasons::reshare_leaves_index_gap());
         }
         Ok(after)
     }
@@ -156,8 +150,7 @@ impl KeyChange {
         {
             return Ok(());
         }
-        let reason = format!("name exactly {threshold} different helpers that stay participants");
-        ErrorCode::CeremonyPlan.refuse(reason)
+        ErrorCode::CeremonyPlan.refuse(reasons::key_change_helpers_invalid(threshold))
     }
 
     /// Checks a change without helpers. The joining signer then restores its share from the backup
@@ -169,9 +162,7 @@ impl KeyChange {
         if backup.is_some_and(|backup| backup.epoch == active.epoch) {
             return Ok(());
         }
-        let reason = "without helpers, the joining signer must replace a dropped one whose share \
-                       of this epoch is backed up";
-        ErrorCode::KeyBackup.refuse(reason)
+        ErrorCode::KeyBackup.refuse(reasons::reshare_backup_missing())
     }
 }
 
@@ -184,17 +175,17 @@ impl ActiveKey {
     pub fn change_in_progress(&self, epoch: u32) -> Result<&ShareChange, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
-            _ => ErrorCode::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
+            _ => ErrorCode::KeyState.refuse(reasons::key_change_epoch_not_in_progress(epoch)),
         }
     }
 
     fn current_change(&self) -> Result<&ShareChange, Refusal> {
-        let none = || Refusal::new(ErrorCode::KeyState, "no change of the key is under way");
+        let none = || Refusal::new(ErrorCode::KeyState, reasons::key_change_not_in_progress());
         self.change.as_ref().ok_or_else(none)
     }
 
     fn next_epoch(&self) -> Result<u32, Refusal> {
-        let used_up = || Refusal::new(ErrorCode::KeyState, "the key has used up all epochs");
+        let used_up = || Refusal::new(ErrorCode::KeyState, reasons::key_epochs_exhausted());
         self.epochs_asked.checked_add(1).ok_or_else(used_up)
     }
 
@@ -202,7 +193,7 @@ impl ActiveKey {
         match command {
             ChangeCommand::Request { change, proposal, initiator } => {
                 if self.change.is_some() {
-                    return ErrorCode::KeyState.refuse("another change of the key is under way");
+                    return ErrorCode::KeyState.refuse(reasons::key_change_in_progress());
                 }
                 change.participants_after(self)?;
                 let epoch = self.next_epoch()?;
@@ -216,15 +207,12 @@ impl ActiveKey {
                 let change = self.current_change()?;
                 self.change_in_progress(change.epoch)?;
                 if change.retries >= MAX_RETRIES {
-                    let reason =
-                        format!("the change was tried {MAX_RETRIES} times: ask a quorum again");
-                    return ErrorCode::KeyState.refuse(reason);
+                    return ErrorCode::KeyState
+                        .refuse(reasons::key_change_retry_limit(MAX_RETRIES));
                 }
                 if helpers.is_empty() != change.request.helpers.is_empty() {
-                    return ErrorCode::CeremonyPlan.refuse(
-                        "the quorum approved another source for the joining signer's share: \
-                         helpers or a backup",
-                    );
+                    return ErrorCode::CeremonyPlan
+                        .refuse(reasons::key_change_source_not_approved());
                 }
                 KeyChange { helpers: helpers.clone(), ..change.request.clone() }
                     .participants_after(self)?;
@@ -334,7 +322,7 @@ impl ShareChange {
         if self.index_of(signer).is_some() {
             return Ok(());
         }
-        ErrorCode::SignerState.refuse(format!("signer {signer} has no part in this change"))
+        ErrorCode::SignerState.refuse(reasons::signer_not_in_key_change(signer))
     }
 
     /// Records a participant's confirmation, which must match the others'. The last one advances
@@ -347,9 +335,8 @@ impl ShareChange {
         self.check_participant(confirmed.signer)?;
         let same = |other: &EpochConfirmed| other.public_package == confirmed.public_package;
         if confirmed.public_key != *public_key || !self.confirmed.values().all(same) {
-            let reason =
-                format!("signer {} confirms other shares than the others", confirmed.signer);
-            return ErrorCode::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement
+                .refuse(reasons::key_change_confirmation_mismatch(confirmed.signer));
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

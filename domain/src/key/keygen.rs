@@ -9,7 +9,7 @@ use super::{
     Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_ROUNDS, PossessionStatus,
     RoundPublished,
 };
-use crate::{Bytes, ErrorCode, Refusal, SignerId};
+use crate::{Bytes, ErrorCode, Refusal, SignerId, reasons};
 use std::collections::BTreeMap;
 
 impl ActiveKey {
@@ -57,17 +57,15 @@ pub(super) fn publish_round(
     };
     if !is_due {
         return ErrorCode::CeremonyDisagreement
-            .refuse(format!("round {} is not due", published.round));
+            .refuse(reasons::ceremony_round_not_open(published.round));
     }
     let round = rounds.get(&published.round);
     match round.and_then(|round| round.get(&published.signer)) {
         None => Ok(vec![published.into()]),
         // Idempotent, because the server may resend the message after a crash.
         Some(package) if *package == published.package => Ok(Vec::new()),
-        Some(_) => ErrorCode::CeremonyDisagreement.refuse(format!(
-            "signer {} already published another message in this round",
-            published.signer
-        )),
+        Some(_) => ErrorCode::CeremonyDisagreement
+            .refuse(reasons::ceremony_message_conflict(published.signer)),
     }
 }
 
@@ -76,8 +74,7 @@ impl Ceremony {
         if self.plan.participants.contains(&signer) {
             Ok(())
         } else {
-            ErrorCode::SignerState
-                .refuse(format!("signer {signer} does not take part in this ceremony"))
+            ErrorCode::SignerState.refuse(reasons::signer_not_in_ceremony(signer))
         }
     }
 
@@ -87,8 +84,8 @@ impl Ceremony {
     ) -> Result<Vec<KeyEvent>, Refusal> {
         self.check_participant(published.signer)?;
         if published.epoch != 1 {
-            let reason = format!("a ceremony makes epoch 1, not {}", published.epoch);
-            return ErrorCode::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement
+                .refuse(reasons::ceremony_epoch_invalid(published.epoch));
         }
         publish_round(&self.rounds, self.plan.participants.len(), published)
     }
@@ -100,8 +97,8 @@ impl Ceremony {
             (KeyScheme::SingleKey, Some(creator))
                 if *creator != signer && !self.confirmed.contains_key(creator) =>
             {
-                let reason = format!("signer {creator} makes the key, and must confirm it first");
-                ErrorCode::CeremonyDisagreement.refuse(reason)
+                ErrorCode::CeremonyDisagreement
+                    .refuse(reasons::ceremony_creator_not_confirmed(*creator))
             }
             (KeyScheme::SingleKey | KeyScheme::Threshold | KeyScheme::Multisig, _) => Ok(()),
         }
@@ -117,9 +114,8 @@ impl Ceremony {
                 && other.public_package == confirmed.public_package
         };
         if !self.confirmed.values().all(same) {
-            let reason =
-                format!("signer {} confirms another key than the others", confirmed.signer);
-            return ErrorCode::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement
+                .refuse(reasons::ceremony_confirmation_mismatch(confirmed.signer));
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

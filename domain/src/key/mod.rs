@@ -22,7 +22,7 @@ pub use protocol::{KeyScheme, Protocol};
 
 use crate::{
     Aggregate, Bytes, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, Timestamp, WalletId,
-    freeze::check_reason,
+    freeze::check_reason, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -198,10 +198,14 @@ impl Key {
 
     /// Returns the refusal for a command that is invalid in the key's current state.
     pub(crate) fn wrong_state<T>(&self) -> Result<T, Refusal> {
-        if let Self::Unknown = self {
-            return ErrorCode::KeyState.refuse("there is no such key");
-        }
-        ErrorCode::KeyState.refuse(format!("the key is {}", self.name()))
+        ErrorCode::KeyState.refuse(match self {
+            Self::Unknown => reasons::key_not_found(),
+            Self::Requested(_) => reasons::key_awaiting_approval(),
+            Self::Ceremony(_) => reasons::key_being_generated(),
+            Self::Active(_) | Self::Failed | Self::Quarantined(_) => {
+                reasons::key_wrong_state(self.name())
+            }
+        })
     }
 }
 
@@ -218,7 +222,7 @@ impl Aggregate for Key {
                 Ok(vec![CeremonyRequested { plan, cosigners, proposal, initiator }.into()])
             }
             (_, Command::Request { .. }) => {
-                ErrorCode::IdTaken.refuse("there is a key with this id already")
+                ErrorCode::IdTaken.refuse(reasons::key_already_exists())
             }
             (Self::Requested(_), Command::Approve) => Ok(vec![CeremonyApproved {}.into()]),
             (Self::Ceremony(ceremony), Command::PublishRound(published)) => {
@@ -246,8 +250,7 @@ impl Aggregate for Key {
                 Ok(vec![CeremonyFailed { reason }.into()])
             }
             (Self::Active(ActiveKey { wallet: Some(wallet), .. }), Command::Assign(_)) => {
-                let reason = format!("the key already signs for wallet {wallet}: use another key");
-                ErrorCode::KeyState.refuse(reason)
+                ErrorCode::KeyState.refuse(reasons::key_already_assigned(*wallet))
             }
             (Self::Active(active), Command::Assign(assigned)) => {
                 active.check_proven()?;

@@ -5,7 +5,7 @@
 //! hardware wallets.
 
 use super::{CeremonyPlan, Cosigner, KeyScheme};
-use crate::{ErrorCode, Refusal, SignerId};
+use crate::{ErrorCode, Refusal, SignerId, reasons};
 use std::collections::BTreeSet;
 
 /// The maximum length of a key expression (BIP 380). An extended key is 111 bytes, and its origin
@@ -23,25 +23,22 @@ impl CeremonyPlan {
         let participants = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
         if distinct.len() != participants {
-            return ErrorCode::CeremonyPlan.refuse("a signer is named twice");
+            return ErrorCode::CeremonyPlan.refuse(reasons::ceremony_participant_duplicate());
         }
         let threshold = usize::from(self.threshold);
         match self.protocol.scheme() {
-            KeyScheme::Threshold if threshold < 2 || threshold > participants || participants > 10 => {
-                ErrorCode::CeremonyPlan.refuse(format!(
-                    "an MPC key needs 2 to 10 participants, at least 2 of whom sign; this is \
-                     {threshold} of {participants}"
-                ))
+            KeyScheme::Threshold
+                if threshold < 2 || threshold > participants || participants > 10 =>
+            {
+                ErrorCode::CeremonyPlan
+                    .refuse(reasons::mpc_threshold_invalid(threshold, participants))
             }
             KeyScheme::SingleKey if threshold != 1 || participants == 0 || participants > 10 => {
-                ErrorCode::CeremonyPlan.refuse(format!(
-                    "a whole key has 1 to 10 participants, any 1 of whom signs; this is {threshold} of \
-                 {participants}"
-                ))
+                ErrorCode::CeremonyPlan
+                    .refuse(reasons::single_key_threshold_invalid(threshold, participants))
             }
             KeyScheme::Threshold | KeyScheme::SingleKey if !cosigners.is_empty() => {
-                ErrorCode::CeremonyPlan
-                    .refuse("only a multisig key has cosigners besides its participants")
+                ErrorCode::CeremonyPlan.refuse(reasons::cosigners_require_multisig())
             }
             KeyScheme::Multisig => self.check_cosigners(cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => Ok(()),
@@ -55,31 +52,24 @@ impl CeremonyPlan {
         let threshold = usize::from(self.threshold);
         let total = self.participants.len().saturating_add(cosigners.len());
         if self.participants.is_empty() {
-            return ErrorCode::CeremonyPlan.refuse("a multisig key needs one signer at least");
+            return ErrorCode::CeremonyPlan.refuse(reasons::multisig_requires_signer());
         }
         if !(3..=10).contains(&total) || threshold < 2 || threshold >= total {
-            return ErrorCode::CeremonyPlan.refuse(format!(
-                "a multisig key has 3 to 10 cosigners, at least 2 and not all of whom sign; this \
-                 is {threshold} of {total}"
-            ));
+            return ErrorCode::CeremonyPlan
+                .refuse(reasons::multisig_threshold_invalid(threshold, total));
         }
         let names: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.name).collect();
         let keys: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.key).collect();
         if names.len() != cosigners.len() || keys.len() != cosigners.len() {
-            return ErrorCode::CeremonyPlan
-                .refuse("two cosigners have the same name or the same key");
+            return ErrorCode::CeremonyPlan.refuse(reasons::cosigner_duplicate());
         }
         if let Some(cosigner) = cosigners.iter().find(|cosigner| !cosigner.name.is_id()) {
-            let name = &cosigner.name;
-            return ErrorCode::CeremonyPlan.refuse(format!(
-                "the cosigner's name `{name}` must have 1 to 40 of a-z, 0-9 and -"
-            ));
+            return ErrorCode::CeremonyPlan.refuse(reasons::cosigner_name_invalid(&cosigner.name));
         }
         match cosigners.iter().find(|cosigner| cosigner.key.len() > MAX_EXPRESSION_BYTES) {
-            Some(long) => ErrorCode::CeremonyPlan.refuse(format!(
-                "the key of cosigner {} is not a key expression: it is too long",
-                long.name
-            )),
+            Some(long) => {
+                ErrorCode::CeremonyPlan.refuse(reasons::cosigner_key_too_long(&long.name))
+            }
             None => Ok(()),
         }
     }

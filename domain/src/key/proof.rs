@@ -5,7 +5,7 @@
 //! the proofs: the caller has verified the signatures, and auditors verify them again.
 
 use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Proven};
-use crate::{Bytes, ErrorCode, Refusal};
+use crate::{Bytes, ErrorCode, Refusal, reasons};
 
 impl ActiveKey {
     /// Returns the bytes that identify this key in a proof of possession: its public key, or the
@@ -26,7 +26,7 @@ impl ActiveKey {
         match self.proof {
             PossessionStatus::Given { .. } => Ok(()),
             PossessionStatus::Awaited => {
-                ErrorCode::KeyUnproven.refuse("the key has not shown yet that it can sign")
+                ErrorCode::KeyUnproven.refuse(reasons::key_possession_unproven())
             }
         }
     }
@@ -44,19 +44,15 @@ impl ActiveKey {
     /// caller has verified it, so another adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
         if self.plan.protocol.scheme() != KeyScheme::Multisig {
-            let reason = "the key has no cosigners: its participants sign one proof together";
-            return ErrorCode::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reasons::possession_proof_not_multisig());
         }
         let places = self.required_signatures();
         if !(1..=places).contains(&usize::from(proven.place)) {
-            return ErrorCode::KeyUnproven.refuse(format!(
-                "the key has cosigners at places 1 to {places}, but not at {}",
-                proven.place
-            ));
+            return ErrorCode::KeyUnproven
+                .refuse(reasons::cosigner_position_invalid(proven.place, places));
         }
         if !matches!(proven.signature.as_slice().len(), 64 | 65) {
-            return ErrorCode::KeyUnproven
-                .refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
+            return ErrorCode::KeyUnproven.refuse(reasons::possession_signature_malformed());
         }
         self.check_epoch(proven.epoch)?;
         if self.parts.contains_key(&proven.place)
@@ -71,17 +67,16 @@ impl ActiveKey {
     pub(super) fn prove(&self, proven: Proven) -> Result<Vec<KeyEvent>, Refusal> {
         let required = self.required_signatures();
         if proven.signatures.len() != required {
-            let reason =
-                format!("the proof needs {required} signatures, not {}", proven.signatures.len());
-            return ErrorCode::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reasons::possession_signature_count_invalid(
+                required,
+                proven.signatures.len(),
+            ));
         }
         // A multisig proof must repeat the signatures that were verified and recorded individually.
         if self.plan.protocol.scheme() == KeyScheme::Multisig
             && !self.parts.values().eq(&proven.signatures)
         {
-            let reason =
-                "the proof must repeat what each cosigner signed, in the descriptor's order";
-            return ErrorCode::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reasons::possession_signatures_mismatch());
         }
         self.check_epoch(proven.epoch)?;
         // Idempotent, because the server may resend the proof after a crash.
@@ -93,6 +88,6 @@ impl ActiveKey {
         if epoch == self.epoch {
             return Ok(());
         }
-        ErrorCode::KeyState.refuse(format!("the key is in epoch {}, not {epoch}", self.epoch))
+        ErrorCode::KeyState.refuse(reasons::key_epoch_not_current(self.epoch, epoch))
     }
 }

@@ -19,10 +19,13 @@ macro_rules! catalog {
 
 catalog! {
     account,
+    approval_key,
     general,
+    key,
     outcomes,
     planning,
     policy_verdicts,
+    signer_status,
     transaction_check,
     wallet,
 }

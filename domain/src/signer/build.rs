@@ -3,7 +3,9 @@
 //! Reports are self-declared. They reveal misconfiguration and missed updates, but not a
 //! compromised signer, which can lie.
 
-use crate::{Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label};
+use crate::{
+    Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label, policy::TimeSpan, reasons,
+};
 use serde::{Deserialize, Serialize};
 
 /// How far a report's timestamp may be from the log's time in either direction, in seconds. This
@@ -47,16 +49,16 @@ impl BuildReport {
         // A postdated report would stay fresh for too long, and would make later reports look
         // older.
         if now >= at.plus_seconds(MAX_REPORT_AGE_S) || at >= now.plus_seconds(MAX_REPORT_AGE_S) {
-            let reason = format!(
-                "the signer dated its report {at}, but the log's time is {now}: they must be less \
-                 than {MAX_REPORT_AGE_S} seconds apart"
-            );
-            return ErrorCode::ReportTime.refuse(reason);
+            return ErrorCode::ReportTime.refuse(reasons::build_report_clock_skew(
+                at,
+                now,
+                TimeSpan(MAX_REPORT_AGE_S),
+            ));
         }
         let proof_bytes = self.enclave.as_ref().map_or(0, |proof| proof.as_slice().len());
         if proof_bytes > MAX_ENCLAVE_PROOF_BYTES {
-            let reason = format!("an enclave's proof has at most {MAX_ENCLAVE_PROOF_BYTES} bytes");
-            return ErrorCode::ReportInvalid.refuse(reason);
+            return ErrorCode::ReportInvalid
+                .refuse(reasons::remote_attestation_too_large(MAX_ENCLAVE_PROOF_BYTES));
         }
         Ok(())
     }

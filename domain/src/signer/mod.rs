@@ -13,6 +13,7 @@ use crate::{
     freeze::check_reason,
     policy::Label,
     protocol::{SignerRequest, SignerResponse},
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -178,9 +179,8 @@ impl Signer {
         // Otherwise a compromised server could hide an update by replaying a report from just
         // before it.
         if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
-            let at = report.at;
-            let reason = format!("the report is of {at}, but the log has one of {newest} already");
-            return ErrorCode::ReportTime.refuse(reason);
+            return ErrorCode::ReportTime
+                .refuse(reasons::build_report_not_newer(report.at, newest));
         }
         Ok(vec![Reached { report }.into()])
     }
@@ -193,11 +193,10 @@ impl Signer {
             // Idempotent, in case the custodians scan the QR codes with the responses twice.
             Some(last) if *last == completed_session => Ok(Vec::new()),
             Some(last) if last.number >= completed_session.number => {
-                let reason = format!(
-                    "the responses are of offline session {}, but those of offline session {} are recorded already",
-                    completed_session.number, last.number
-                );
-                ErrorCode::OfflineSessionInvalid.refuse(reason)
+                ErrorCode::OfflineSessionInvalid.refuse(reasons::offline_session_superseded(
+                    completed_session.number,
+                    last.number,
+                ))
             }
             Some(_) | None => Ok(vec![completed_session.into()]),
         }
@@ -213,20 +212,20 @@ impl Aggregate for Signer {
         match (self.reach, command) {
             (Reachability::Unknown, Command::Enroll(enrolled)) => Ok(vec![enrolled.into()]),
             (Reachability::Unknown, _) | (_, Command::Enroll(_)) => {
-                ErrorCode::SignerState.refuse(format!("the signer is {}", self.name()))
+                ErrorCode::SignerState.refuse(reasons::signer_wrong_state(self.name()))
             }
             (_, Command::Quarantine(quarantined)) => {
                 check_reason(&quarantined.reason)?;
                 match self.quarantine {
                     None => Ok(vec![quarantined.into()]),
-                    Some(_) => ErrorCode::SignerState.refuse("the signer is already quarantined"),
+                    Some(_) => ErrorCode::SignerState.refuse(reasons::signer_already_quarantined()),
                 }
             }
             (_, Command::Release(released)) if self.quarantine.is_some() => {
                 Ok(vec![released.into()])
             }
             (_, Command::Release(_)) => {
-                ErrorCode::SignerState.refuse("the signer is not quarantined")
+                ErrorCode::SignerState.refuse(reasons::signer_not_quarantined())
             }
             (_, Command::OfflineSession(completed_session)) => {
                 self.record_offline_session(completed_session)

@@ -155,7 +155,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     // doesn't accept the signature.
     proxy.change(&[in_text, above, hash]);
     press();
-    browser.await_text("#result.bad", "did not sign");
+    browser.await_text("#result.bad", "signature does not match");
     assert_eq!(used(), before + authenticator.counter_step());
     desk.wait_for(&transfer, &["awaiting-approval"]);
 

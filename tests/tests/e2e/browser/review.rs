@@ -87,7 +87,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     assert!(refused.contains("only about clearing or holding"), "{refused}");
     let proposals = desk.initiator().get("/approvals?kind=screening").ok();
     let refused = pass_on(&first, &text(&proposals["items"][0], "proposal"));
-    assert!(refused.contains("is not an approval key"), "{refused}");
+    assert!(refused.contains("is not enrolled"), "{refused}");
     first.close(&[ONE_ALGORITHM, "400", "503"]);
 
     let second = Browser::open(Window::PHONE);

@@ -230,7 +230,7 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments =
         [arguments.as_slice(), &["--to-files", shards, "--confirmation", confirmation]].concat();
-    refused(&desk(&cluster, 0, &arguments, ""), "an officer is named twice");
+    refused(&desk(&cluster, 0, &arguments, ""), "officer is listed twice");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 

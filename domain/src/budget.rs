@@ -5,7 +5,9 @@
 //! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
 //! caps the total per key rotation and per day. `decision/internal_transfers.rs` enforces both.
 
-use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
+use crate::{
+    Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId, reason::AssetAmount, reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -76,16 +78,16 @@ impl FeeBudget {
 
     /// Refuses a new internal transfer if its maximum cost, `most`, exceeds what remains of
     /// `total`.
-    pub(crate) fn check(&self, most: Amount, total: Amount) -> Result<(), Refusal> {
-        let left = self.left(total);
+    pub(crate) fn check(&self, most: Amount, total: AssetAmount) -> Result<(), Refusal> {
+        let left = self.left(total.amount);
         if most <= left {
             return Ok(());
         }
-        let reason = format!(
-            "the internal transfer may cost {most}, but only {left} is left of the approved total of {total}: \
-             ask a quorum for a higher total"
-        );
-        ErrorCode::Budget.refuse(reason)
+        ErrorCode::Budget.refuse(reasons::fee_budget_exceeded(
+            total.asset.amount(most),
+            total.asset.amount(left),
+            total,
+        ))
     }
 
     /// Reserves `most` for a new internal transfer.
@@ -103,7 +105,11 @@ impl FeeBudget {
     ///
     /// Otherwise a compromised server could report many cheap transfers as confirmed and then as
     /// reverted, and cancel each at its max fee once users had approved canceling it.
-    pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
+    pub(crate) fn check_cancellation(
+        &self,
+        id: TransferId,
+        total: AssetAmount,
+    ) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
     }
@@ -131,6 +137,7 @@ mod tests {
     use uuid::Uuid;
 
     const TOTAL: Amount = Amount::new(100);
+    const TOTAL_LTC: AssetAmount = crate::Network::LITECOIN.native_asset().amount(TOTAL);
 
     fn id(n: u128) -> TransferId {
         TransferId(Uuid::from_u128(n))
@@ -171,12 +178,15 @@ mod tests {
         for n in 1..=3 {
             budget.reopen(id(n), Amount::new(60));
         }
-        budget.check_cancellation(id(1), TOTAL).unwrap();
+        budget.check_cancellation(id(1), TOTAL_LTC).unwrap();
         budget.attempt(id(1), Amount::new(30), FundsModel::AccountWithNonce);
-        budget.check_cancellation(id(1), TOTAL).unwrap();
-        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().code, ErrorCode::Budget);
+        budget.check_cancellation(id(1), TOTAL_LTC).unwrap();
+        assert_eq!(
+            budget.check_cancellation(id(2), TOTAL_LTC).unwrap_err().code,
+            ErrorCode::Budget
+        );
         budget.end(id(1));
-        budget.check_cancellation(id(2), TOTAL).unwrap();
+        budget.check_cancellation(id(2), TOTAL_LTC).unwrap();
     }
 
     /// After that, it counts at the fee of its most expensive attempt.
@@ -185,8 +195,8 @@ mod tests {
         let mut budget = FeeBudget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));
-        assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().code, ErrorCode::Budget);
-        budget.check(Amount::new(40), TOTAL).unwrap();
+        assert_eq!(budget.check(Amount::new(41), TOTAL_LTC).unwrap_err().code, ErrorCode::Budget);
+        budget.check(Amount::new(40), TOTAL_LTC).unwrap();
         // A later attempt may state a lower cost, but an earlier one can still take effect.
         for cost in [5, 10, 1] {
             budget.attempt(id(1), Amount::new(cost), FundsModel::AccountWithNonce);

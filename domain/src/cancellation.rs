@@ -15,7 +15,7 @@
 use crate::{
     AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId,
     attestation::{Attestations, AttestedFact},
-    decision,
+    decision, reasons,
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{OutPoint, Utxo, Wallet, tokens_in},
 };
@@ -218,9 +218,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
     let Some(other) = wallets.first().filter(|_| !wallets.contains(&intent.wallet)) else {
         return Ok(());
     };
-    let reason =
-        format!("a payment from wallet {other} was canceled: pay the same amount from it first");
-    ErrorCode::Cancellation.refuse(reason)
+    ErrorCode::Cancellation.refuse(reasons::refund_in_other_wallet(*other))
 }
 
 /// Refuses a payment's first attempt unless it spends an output of each transaction in
@@ -237,11 +235,7 @@ pub(crate) fn check_utxos(
     let needed = state.cancellations.required_parents(account, wallet);
     let missing = |id: &&Txid| !utxos.iter().any(|utxo| utxo.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
-    let reason = format!(
-        "an earlier payment of this account was canceled: spend an output of {id}, so that this \
-         one is invalid if the cancellation never took effect"
-    );
-    ErrorCode::Cancellation.refuse(reason)
+    ErrorCode::Cancellation.refuse(reasons::refund_output_not_spent(id))
 }
 
 /// Refuses a book transfer of funds that a cancellation refunded.
@@ -253,17 +247,16 @@ pub(crate) fn check_book_transfer(
     account: AccountId,
     amount: Amount,
 ) -> Result<(), Refusal> {
+    let active_account = state.active_account(account)?;
     // Funds on hold don't count, because their payment may have been signed with other inputs
     // before the cancellation.
-    let available = state.active_account(account)?.available();
+    let available = active_account.available();
     let outputs = refunds_to_spend(state, account);
     let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
     let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();
     if amount <= bookable {
         return Ok(());
     }
-    let reason = format!(
-        "only {bookable} can be booked, because the rest came back from a canceled payment: pay that out first"
-    );
-    ErrorCode::Cancellation.refuse(reason)
+    ErrorCode::Cancellation
+        .refuse(reasons::refund_blocks_book_transfer(active_account.asset.amount(bookable)))
 }

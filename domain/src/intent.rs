@@ -5,7 +5,7 @@
 
 use crate::{
     AccountId, Address, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Refusal,
-    Timestamp, TransferId, WalletId, call::Call, policy::Label,
+    Timestamp, TransferId, WalletId, call::Call, policy::Label, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -75,26 +75,21 @@ impl PaymentRequest {
     /// Refuses an invoice that is malformed, is not for a Lightning network, or expires before it
     /// can be approved.
     pub(crate) fn check(&self, network: Network, now: Timestamp) -> Result<(), Refusal> {
-        let refuse = |reason: String| ErrorCode::PaymentRequest.refuse(reason);
+        let refuse = |reason| ErrorCode::PaymentRequest.refuse(reason);
         if !network.has_own_node() {
-            return refuse(format!("{network} has no invoices: name an address instead"));
+            return refuse(reasons::invoice_not_supported(network));
         }
         if self.id.parse::<Digest>().map_or(true, |hash| hash.to_string() != self.id) {
-            return refuse("an invoice's payment hash has 64 lower-case hex digits".to_owned());
+            return refuse(reasons::invoice_payment_hash_invalid());
         }
         if self.text.len() > MAX_REQUEST_BYTES {
-            return refuse(format!("an invoice can have at most {MAX_REQUEST_BYTES} characters"));
+            return refuse(reasons::invoice_too_long(MAX_REQUEST_BYTES));
         }
         if now >= self.expires_at {
-            let at = self.expires_at;
-            return refuse(format!("the invoice expired at {at}: ask the payee for a new one"));
+            return refuse(reasons::invoice_expired(self.expires_at));
         }
         if now.plus_seconds(MIN_APPROVAL_TIME_S) > self.expires_at {
-            return refuse(format!(
-                "the invoice expires at {}, before anybody can approve it: ask the payee for one that \
-                 is valid longer",
-                self.expires_at
-            ));
+            return refuse(reasons::invoice_expires_before_approval(self.expires_at));
         }
         Ok(())
     }
@@ -122,13 +117,17 @@ impl Intent {
             return Ok(self.amount);
         }
         if !self.asset.is_native() {
-            let reason = "the network takes no tokens, so its fee can't come out of the amount";
-            return ErrorCode::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reasons::subtract_fee_from_token());
         }
         let left = self.amount.checked_sub(fee).filter(|left| !left.is_zero());
         left.ok_or_else(|| {
-            let reason = format!("a fee of {fee} would take the whole amount of {}", self.amount);
-            Refusal::new(ErrorCode::MaxFee, reason)
+            Refusal::new(
+                ErrorCode::MaxFee,
+                reasons::fee_consumes_amount(
+                    self.asset.amount(fee),
+                    self.asset.amount(self.amount),
+                ),
+            )
         })
     }
 
@@ -154,11 +153,9 @@ impl Intent {
         if !self.asset.is_native() {
             return Ok([(self.asset, paid), (self.network().native_asset(), fee)].into());
         }
-        let total = paid.checked_add(fee).ok_or_else(|| {
-            let reason =
-                "payment and fee together are more than the ledger can count (2^128 base units)";
-            Refusal::new(ErrorCode::AmountInvalid, reason)
-        })?;
+        let total = paid
+            .checked_add(fee)
+            .ok_or_else(|| Refusal::new(ErrorCode::AmountInvalid, reasons::amount_overflow()))?;
         Ok([(self.asset, total)].into())
     }
 

@@ -109,7 +109,7 @@ pub(super) fn request(
     if intent.max_fee.is_zero() || intent.max_fee > limits.max_fee {
         return refuse(format!("it may cost at most {}, not {}", limits.max_fee, intent.max_fee));
     }
-    limits.budget.check(intent.max_fee, limits.total)?;
+    limits.budget.check(intent.max_fee, wallet.network.native_asset().amount(limits.total))?;
     freeze::check(state, intent)?;
     state.key(wallet.key).active()?;
     check_spent(wallet, requested)?;
@@ -147,7 +147,7 @@ pub(super) fn check_budget(
             .map_or(Amount::ZERO, |gas_station| gas_station.per_day);
         (budget.on(now), total)
     };
-    budget.check_cancellation(intent.transfer, total)
+    budget.check_cancellation(intent.transfer, intent.network().native_asset().amount(total))
 }
 
 /// Checks that an internal transfer has a permitted destination and is worth its fee.
@@ -248,7 +248,7 @@ fn check_gas(
     }
     let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
     match cost.filter(|_| intent.asset.is_native() && !intent.subtract_fee) {
-        Some(cost) => limits.budget.check(cost, limits.total),
+        Some(cost) => limits.budget.check(cost, wallet.network.native_asset().amount(limits.total)),
         None => refuse(format!("gas and its fee together may cost at most {}", limits.max_fee)),
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
-    Refusal, Timestamp, UserId, WalletId, event::events,
+    Reason, Refusal, Timestamp, UserId, WalletId, event::events, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,8 +136,7 @@ impl Freezes {
         let is_own = |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.user == set.user);
         match same.filter(is_own).nth(1) {
             None => Ok(()),
-            Some(id) => ErrorCode::FreezeState
-                .refuse(format!("your freeze {id} stops {} already", set.scope)),
+            Some(id) => ErrorCode::FreezeState.refuse(reasons::freeze_duplicate(*id)),
         }
     }
 
@@ -167,10 +166,7 @@ impl Freezes {
             scopes.iter().find_map(|scope| Some((scope, self.by_scope.get(scope)?.first()?)));
         match freeze {
             None => Ok(()),
-            Some((scope, id)) => {
-                let reason = format!("freeze {id} covers {scope}: a quorum must lift it first");
-                ErrorCode::Frozen.refuse(reason)
-            }
+            Some((scope, id)) => ErrorCode::Frozen.refuse(scope.frozen_by(*id)),
         }
     }
 }
@@ -194,6 +190,20 @@ fn covering_scopes(intent: &Intent, client: ClientId) -> [FreezeScope; 4] {
     ]
 }
 
+impl FreezeScope {
+    /// Returns the reason for refusing a transfer that `freeze` blocks in this scope.
+    fn frozen_by(&self, freeze: FreezeId) -> Reason {
+        match self {
+            Self::Wallet(wallet) => reasons::wallet_frozen(*wallet, freeze),
+            Self::Client(client) => reasons::client_frozen(*client, freeze),
+            Self::Destination { network, address } => {
+                reasons::destination_frozen(address, *network, freeze)
+            }
+            Self::Everything => reasons::all_transfers_frozen(freeze),
+        }
+    }
+}
+
 impl std::fmt::Display for FreezeScope {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -208,8 +218,7 @@ impl std::fmt::Display for FreezeScope {
 /// Refuses a reason that is empty or too long.
 pub(crate) fn check_reason(reason: &str) -> Result<(), Refusal> {
     if reason.trim().is_empty() || reason.len() > MAX_REASON {
-        let expected = format!("give a reason of 1 to {MAX_REASON} bytes");
-        return ErrorCode::ReasonMissing.refuse(expected);
+        return ErrorCode::ReasonMissing.refuse(reasons::note_length_invalid(MAX_REASON));
     }
     Ok(())
 }
@@ -235,16 +244,14 @@ impl Aggregate for Freezes {
                         self.check_is_new(&set)?;
                         Ok(vec![set.into()])
                     }
-                    Some(_) | None => {
-                        ErrorCode::IdTaken.refuse("there is or was a freeze with this id already")
-                    }
+                    Some(_) | None => ErrorCode::IdTaken.refuse(reasons::freeze_id_taken()),
                 }
             }
             Command::Lift { freeze, proposal } => {
                 if self.standing.contains_key(&freeze) {
                     return Ok(vec![Lifted { freeze, proposal }.into()]);
                 }
-                ErrorCode::FreezeState.refuse(format!("freeze {freeze} is not in force"))
+                ErrorCode::FreezeState.refuse(reasons::freeze_not_active(freeze))
             }
         }
     }

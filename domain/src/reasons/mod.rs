@@ -20,6 +20,7 @@ macro_rules! catalog {
 catalog! {
     account,
     approval_key,
+    freeze,
     general,
     key,
     outcomes,
@@ -27,5 +28,6 @@ catalog! {
     policy_verdicts,
     signer_status,
     transaction_check,
+    transfer,
     wallet,
 }

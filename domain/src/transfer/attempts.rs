@@ -15,7 +15,7 @@ use super::{
     CanceledOnChain, Command, Confirmed, Failed, MaxFeeRaised, PartiallySigned, ReturnAuthorized,
     ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
+use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef, reasons};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -117,7 +117,7 @@ impl Attempts {
         self.check_current(partial.attempt)?;
         let are_whole = partial.signatures.iter().all(|signature| signature.as_slice().len() == 64);
         if partial.signatures.is_empty() || !are_whole {
-            return ErrorCode::AttemptState.refuse("a cosigner signs each input with 64 bytes");
+            return ErrorCode::AttemptState.refuse(reasons::partial_signatures_malformed());
         }
         // Idempotent, because the server may record the same signatures again after a crash.
         if self.partials.contains_key(&partial.place) {
@@ -137,8 +137,7 @@ impl Attempts {
         if attempt == self.current.attempt {
             return Ok(());
         }
-        let reason = format!("the current attempt is {}, not {attempt}", self.current.attempt);
-        ErrorCode::AttemptState.refuse(reason)
+        ErrorCode::AttemptState.refuse(reasons::attempt_not_current(self.current.attempt, attempt))
     }
 
     /// Returns the signed CPFP children of an attempt.
@@ -242,11 +241,8 @@ impl Attempts {
         if Some(next.attempt) == self.current.attempt.checked_add(1) {
             return Ok(());
         }
-        let reason = format!(
-            "attempt {} can't follow attempt {}: count up by one",
-            next.attempt, self.current.attempt
-        );
-        ErrorCode::AttemptState.refuse(reason)
+        ErrorCode::AttemptState
+            .refuse(reasons::attempt_out_of_sequence(next.attempt, self.current.attempt))
     }
 
     /// Refuses further payments after a reorg, because the first confirmation consumed the
@@ -255,9 +251,7 @@ impl Attempts {
         if self.undone.is_none() {
             return Ok(());
         }
-        let reason = "a reorg undid the payment: only transactions that were signed \
-                       before can pay";
-        ErrorCode::TransferState.refuse(reason)
+        ErrorCode::TransferState.refuse(reasons::transfer_reverted_by_reorg())
     }
 
     /// Checks a replacement's fee against `max_fee`, and that it exceeds the fee of every signed
@@ -266,15 +260,18 @@ impl Attempts {
     /// The second check is skipped on account-based networks, where nodes compare gas prices
     /// instead, and a cancellation uses less gas than a payment to a contract.
     fn check_replacement(&self, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
-        check_max_fee(fee, max_fee)?;
+        check_max_fee(&self.request, fee, max_fee)?;
         let network = self.request.intent.network();
         // On UTXO networks with tokens, nodes never replace a transaction, whatever the fee.
         let compares_fees = network.funds().has_utxos() && !network.has_tokens();
         match self.highest_fee().filter(|highest| compares_fees && fee <= *highest) {
             None => Ok(()),
             Some(highest) => {
-                let reason = format!("a replacement must cost more than {highest}, not {fee}");
-                ErrorCode::AttemptState.refuse(reason)
+                let fee_asset = network.native_asset();
+                ErrorCode::AttemptState.refuse(reasons::replacement_fee_too_low(
+                    fee_asset.amount(fee),
+                    fee_asset.amount(highest),
+                ))
             }
         }
     }
@@ -286,9 +283,7 @@ impl Attempts {
         }
         self.check_number(&next)?;
         if self.is_cancellation_approved() {
-            let reason = "a quorum approved that the transfer is canceled: only a cancellation \
-                           can follow";
-            return ErrorCode::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reasons::transfer_cancellation_approved());
         }
         self.check_payable()?;
         self.check_replacement(next.fee, self.request.intent.max_fee)?;
@@ -313,12 +308,10 @@ impl Attempts {
                 self.check_replacement(fee, max_cancellation_fee)?;
             }
             ReturnPurpose::Cancellation => {
-                let reason = "the payment is signed: only a quorum can approve its cancellation";
-                return ErrorCode::TransferState.refuse(reason);
+                return ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum());
             }
             ReturnPurpose::Cpfp { .. } if self.request.intent.subtract_fee => {
-                let reason = "the fee comes out of what arrives: only a replacement can raise it";
-                return ErrorCode::AttemptState.refuse(reason);
+                return ErrorCode::AttemptState.refuse(reasons::cpfp_with_subtract_fee());
             }
             ReturnPurpose::Cpfp { parent } => {
                 self.check_payable()?;
@@ -327,8 +320,7 @@ impl Attempts {
                 check_fee(&self.request, total_fee)?;
                 let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
                 if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
-                    let reason = "a new CPFP child must cost more than the earlier one";
-                    return ErrorCode::AttemptState.refuse(reason);
+                    return ErrorCode::AttemptState.refuse(reasons::cpfp_fee_too_low());
                 }
             }
         }
@@ -345,13 +337,12 @@ impl Attempts {
         if has_own_node || self.is_cancellation_approved() || self.can_be_canceled() {
             return Ok(vec![expired.into()]);
         }
-        let reason = "the payment is signed: only a quorum can approve that no other one follows";
-        ErrorCode::TransferState.refuse(reason)
+        ErrorCode::TransferState.refuse(reasons::cancellation_requires_quorum())
     }
 
     fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
         let not_signed =
-            || Refusal::new(ErrorCode::AttemptState, format!("attempt {attempt} is not signed"));
+            || Refusal::new(ErrorCode::AttemptState, reasons::attempt_not_signed(attempt));
         self.complete.get(&attempt).ok_or_else(not_signed)
     }
 
@@ -360,7 +351,7 @@ impl Attempts {
         match self.signed_attempt(attempt)? {
             payment @ SignedAttempt { returns: None, .. } => Ok(payment),
             SignedAttempt { returns: Some(_), .. } => {
-                ErrorCode::AttemptState.refuse(format!("attempt {attempt} pays nobody"))
+                ErrorCode::AttemptState.refuse(reasons::attempt_does_not_pay_destination(attempt))
             }
         }
     }
@@ -373,22 +364,27 @@ impl Attempts {
         let paid = confirmed.paid;
         let amount = self.request.intent.amount_after_fee(payment.authorized.fee)?;
         if paid != amount {
-            return ErrorCode::AmountInvalid
-                .refuse(format!("the transfer pays {amount}, not {paid}"));
+            let asset = self.request.intent.asset;
+            return ErrorCode::AmountInvalid.refuse(reasons::confirmed_amount_mismatch(
+                asset.amount(amount),
+                asset.amount(paid),
+            ));
         }
         check_cost(&self.request, confirmed.fee)?;
         let cpfp = self.cpfp_children(confirmed.attempt);
         let cpfp = cpfp.filter(|cpfp| Some(cpfp.authorized.attempt) == confirmed.cpfp).last();
         if cpfp.is_none() && (confirmed.cpfp.is_some() || self.has_cpfp(confirmed.attempt)) {
-            return ErrorCode::AttemptState
-                .refuse("name the CPFP child that is confirmed with the payment");
+            return ErrorCode::AttemptState.refuse(reasons::confirmed_cpfp_mismatch());
         }
         let cpfp_fee = cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee);
         let authorized_fee = payment.authorized.fee.checked_add(cpfp_fee).unwrap_or_default();
         let max_cost = self.request.intent.network().highest_cost(authorized_fee);
         if confirmed.fee > max_cost {
-            let reason = format!("the payment's transactions can cost at most {max_cost}");
-            return ErrorCode::MaxFee.refuse(reason);
+            let fee_asset = self.request.intent.network().native_asset();
+            return ErrorCode::MaxFee.refuse(reasons::confirmed_fee_too_high(
+                fee_asset.amount(confirmed.fee),
+                fee_asset.amount(max_cost),
+            ));
         }
         Ok(vec![confirmed.into()])
     }
@@ -404,14 +400,17 @@ impl Attempts {
     ) -> Result<Vec<TransferEvent>, Refusal> {
         let signed = self.signed_attempt(canceled_on_chain.attempt)?;
         if signed.returns != Some(ReturnPurpose::Cancellation) {
-            let reason = format!("attempt {} is not a cancellation", canceled_on_chain.attempt);
-            return ErrorCode::AttemptState.refuse(reason);
+            return ErrorCode::AttemptState
+                .refuse(reasons::attempt_not_cancellation(canceled_on_chain.attempt));
         }
         check_transaction(signed, &canceled_on_chain.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorized.fee);
         if canceled_on_chain.fee > max_cost {
-            return ErrorCode::MaxFee
-                .refuse(format!("the cancellation can cost at most {max_cost}"));
+            let fee_asset = self.request.intent.network().native_asset();
+            return ErrorCode::MaxFee.refuse(reasons::confirmed_fee_too_high(
+                fee_asset.amount(canceled_on_chain.fee),
+                fee_asset.amount(max_cost),
+            ));
         }
         Ok(vec![canceled_on_chain.into()])
     }
@@ -429,23 +428,24 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), 
     if attempt.signed.transaction == *transaction {
         return Ok(());
     }
-    let reason = format!("attempt {} has another transaction id", attempt.authorized.attempt);
-    ErrorCode::AttemptState.refuse(reason)
+    ErrorCode::AttemptState.refuse(reasons::attempt_txid_mismatch(attempt.authorized.attempt))
 }
 
 pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Refusal> {
-    check_max_fee(fee, request.intent.max_fee)
+    check_max_fee(request, fee, request.intent.max_fee)
 }
 
 /// Checks the fee actually charged. It may exceed the max fee only on networks where a transaction
 /// can't cap its cost, and the institution then bears the excess.
 fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
-    check_max_fee(cost, request.intent.network().highest_cost(request.intent.max_fee))
+    check_max_fee(request, cost, request.intent.network().highest_cost(request.intent.max_fee))
 }
 
-fn check_max_fee(fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
+fn check_max_fee(request: &TransferRequest, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
     if fee > max_fee {
-        return ErrorCode::MaxFee.refuse(format!("fee {fee} is above the max fee {max_fee}"));
+        let fee_asset = request.intent.network().native_asset();
+        return ErrorCode::MaxFee
+            .refuse(reasons::max_fee_exceeded(fee_asset.amount(fee), fee_asset.amount(max_fee)));
     }
     Ok(())
 }
@@ -457,9 +457,8 @@ pub(super) fn raise(
     raised: MaxFeeRaised,
 ) -> Result<Vec<TransferEvent>, Refusal> {
     if raised.max_fee <= request.intent.max_fee {
-        let reason =
-            format!("the max fee is already {}: name a higher one", request.intent.max_fee);
-        return ErrorCode::MaxFee.refuse(reason);
+        let current = request.intent.network().native_asset().amount(request.intent.max_fee);
+        return ErrorCode::MaxFee.refuse(reasons::max_fee_not_increased(current));
     }
     request.intent.amount_after_fee(raised.max_fee)?;
     Ok(vec![raised.into()])

@@ -6,7 +6,7 @@
 //! bytes. The batching rules are in `decision/batch.rs`.
 
 use super::{BatchFormed, Transfer, TransferRequest};
-use crate::{AccountId, Address, Amount, Refusal, TransferId};
+use crate::{AccountId, Address, Amount, Refusal, TransferId, reasons};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of members in a batch, chosen to keep its log entries below 200 kB.
@@ -82,10 +82,10 @@ impl Transfer {
 }
 
 impl Refusal {
-    /// Prefixes the reason with the member that caused the whole batch to be refused.
+    /// Wraps the reason in one that names the member that caused the whole batch to be refused.
     #[must_use]
     pub fn for_member(self, member: TransferId) -> Self {
-        Self::new(self.code, format!("transfer {member}: {}", self.reason))
+        Self::new(self.code, reasons::batch_member_refused(member, self.reason))
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{ErrorCode, Refusal, aggregate::EventMisfit};
+use crate::{ErrorCode, Refusal, aggregate::EventMisfit, reasons};
 use serde::{Deserialize, Serialize};
 
 /// An attempt that was replaced before the log recorded it as signed.
@@ -59,9 +59,7 @@ impl Attempts {
             // Idempotent: the log already has this exact transaction.
             Some(signed) if signed.signed.transaction == attempt.transaction => Ok(Vec::new()),
             None if !self.superseded.contains_key(&number) => {
-                let reason =
-                    format!("attempt {number} is neither signed nor replaced by a later one");
-                ErrorCode::AttemptState.refuse(reason)
+                ErrorCode::AttemptState.refuse(reasons::found_attempt_invalid(number))
             }
             Some(_) | None => Ok(vec![attempt.into()]),
         }

@@ -30,6 +30,7 @@ pub use request::TransferRequest;
 
 use crate::{
     Aggregate, Corrupt, ErrorCode, ProposalId, Refusal, Timestamp, Txid, freeze::check_reason,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 
@@ -190,10 +191,9 @@ impl Transfer {
     /// [`ErrorCode::TransferState`].
     pub fn wrong_state<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
-            let reason = "there is no such transfer, or it ended more than a week ago";
-            return ErrorCode::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reasons::transfer_not_found());
         }
-        ErrorCode::TransferState.refuse(format!("the transfer is {}", self.name()))
+        ErrorCode::TransferState.refuse(reasons::transfer_wrong_state(self.name()))
     }
 
     fn attempts_mut(&mut self) -> Option<&mut Attempts> {
@@ -306,7 +306,7 @@ impl Transfer {
 /// refusal.
 fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
     if requested.intent.amount.is_zero() && requested.intent.call.is_none() {
-        return ErrorCode::AmountInvalid.refuse("the amount must be more than zero");
+        return ErrorCode::AmountInvalid.refuse(reasons::transfer_amount_zero());
     }
     match requested.decision.allowed() {
         Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
@@ -328,7 +328,7 @@ impl Aggregate for Transfer {
             (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
             (Self::Unknown, C::RequestInternal(requested)) => Ok(vec![(*requested).into()]),
             (_, C::Request { .. } | C::RequestInternal(_)) => {
-                ErrorCode::IdTaken.refuse("there is a transfer with this id already")
+                ErrorCode::IdTaken.refuse(reasons::transfer_already_exists())
             }
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),

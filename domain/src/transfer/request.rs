@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     Amount, ClientId, ErrorCode, Intent, ProposalId, Refusal, Timestamp, UserId, policy::Valuation,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +99,7 @@ impl TransferRequest {
         if Some(user) == self.initiator {
             Ok(vec![Canceled {}.into()])
         } else {
-            ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a transfer")
+            ErrorCode::NotTheInitiator.refuse(reasons::transfer_cancel_requires_initiator())
         }
     }
 
@@ -108,7 +109,7 @@ impl TransferRequest {
         attempt: AttemptAuthorized,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if attempt.attempt != 1 {
-            return ErrorCode::AttemptState.refuse("the first attempt must have the number 1");
+            return ErrorCode::AttemptState.refuse(reasons::first_attempt_number_invalid());
         }
         check_fee(self, attempt.fee)?;
         Ok(vec![attempt.into()])

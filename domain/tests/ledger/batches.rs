@@ -20,6 +20,7 @@ use strongroom_domain::{
     missing_observers,
     policy::Destination,
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
+    reasons,
     transfer::{AttemptAuthorized, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
     wallet::OutPoint,
 };
@@ -289,7 +290,8 @@ fn signers_check_each_member_and_name_the_bad_one() {
     ] {
         let refusal = ledger.authorized(BATCH, 1).unwrap_err();
         assert_eq!(refusal.code, code, "{refusal}");
-        assert!(refusal.reason.contains(&transfer(1).to_string()), "{refusal}");
+        let cause = refusal.reason.cause().unwrap().clone();
+        assert_eq!(refusal.reason, reasons::batch_member_refused(transfer(1), cause));
     }
 }
 

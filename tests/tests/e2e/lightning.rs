@@ -208,8 +208,8 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     let changed = format!("{start}{}", if last == "q" { "p" } else { "q" });
     std::thread::sleep(Duration::from_secs(2));
     for (invoice, reason) in [
-        (expired, "expired at"),
-        (payee.invoice(PAID, 30), "before anybody can approve it"),
+        (expired, "invoice_expired"),
+        (payee.invoice(PAID, 30), "invoice_expires_before_approval"),
         (payee.invoice(0, 3_600), "names no amount"),
         (payee.invoice(PAID + 1, 3_600), "asks for 1000001"),
         (OF_ANOTHER_NETWORK.to_owned(), "lnbcrt"),

@@ -19,10 +19,10 @@
 //!   revocation returns the allowance to *revoking*, so the record is kept until the call itself
 //!   has been pruned.
 
-use super::Call;
+use super::{Call, Function};
 use crate::{
-    Address, Amount, ErrorCode, Intent, Refusal, Spends, State, TextError, Tokens, TransferId,
-    WalletId,
+    Address, Amount, ErrorCode, Intent, Refusal, Spends, State, Tokens, TransferId, WalletId,
+    reasons,
     transfer::{InternalRequested, Transfer},
 };
 use serde::{Deserialize, Serialize};
@@ -63,9 +63,11 @@ impl Intent {
 impl Call {
     /// Builds the call `approve(spender, amount)` of ERC-20.
     pub(crate) fn approve(spender: &Address, amount: Amount) -> Result<Self, Refusal> {
-        let function = format!("approve(address {spender}, uint256 {amount})")
-            .parse()
-            .map_err(|TextError(reason)| Refusal::new(ErrorCode::CallInvalid, reason))?;
+        let template = format!("approve(address {spender}, uint256 {amount})");
+        let function = Function::parse(&template).map_err(|error| {
+            let reason = reasons::allowance_spender_invalid(spender).with_diagnostic(error);
+            Refusal::new(ErrorCode::CallInvalid, reason)
+        })?;
         Ok(Self { function, values: BTreeMap::new() })
     }
 }

@@ -4,19 +4,89 @@
 //! Each Solidity ABI type is followed by a *slot* that determines the value to send: a literal, or
 //! a placeholder in braces. `docs/operate/calls.md` describes the syntax.
 
-use crate::{Bytes, NftId, TextError, text::as_text};
+use crate::{Bytes, NftId, Reason, TextError, reasons, text::as_text};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 /// The maximum length of a template. This also bounds the nesting depth of tuples.
 const MAX_CHARACTERS: usize = 500;
 /// The maximum length of the name of a value that the initiator chooses.
 const MAX_NAME_CHARACTERS: usize = 20;
+/// How much of an invalid value an error quotes.
+const MAX_EXCERPT_CHARACTERS: usize = 100;
 
 /// A function template: a contract function's name, and the type and source of each argument.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Function {
     text: String,
     arguments: Vec<Argument>,
+}
+
+/// Why a string is not a valid [`Function`] template.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TemplateError {
+    /// The template exceeds the length limit.
+    #[error("it is longer than {MAX_CHARACTERS} characters")]
+    TooLong,
+    /// The template doesn't start with an identifier.
+    #[error("it must start with the function's name")]
+    MissingName,
+    /// Something follows the argument list.
+    #[error("unexpected text after the closing `)`")]
+    TrailingText,
+    /// Punctuation is missing.
+    #[error("expected `{expected}` before `{}`", .rest.escape_debug())]
+    Expected {
+        /// The missing characters.
+        expected: &'static str,
+        /// The unparsed remainder of the template.
+        rest: String,
+    },
+    /// The template ends before this closing bracket.
+    #[error("missing closing `{0}`")]
+    Unclosed(&'static str),
+    /// This is not the canonical name of a supported ABI type.
+    #[error("unknown type `{0}`: expected address, bool, uint<N>, int<N>, bytes<N> or bytes")]
+    UnknownType(String),
+    /// No slot follows this type, or it starts an unsupported kind of array.
+    #[error(
+        "expected a value after `{0}`, as in `uint24 500` or `address[] [{{wallet}}]` (`bytes[]` \
+         and fixed-length arrays are not supported)"
+    )]
+    MissingValue(ValueType),
+    /// A literal is not a value of its type.
+    #[error("invalid {value_type} literal: {cause}")]
+    Literal {
+        /// The declared type.
+        value_type: ValueType,
+        /// The error from [`ValueType::read`].
+        cause: Reason,
+    },
+    /// A placeholder has a `bytes` type.
+    #[error("a bytes argument must be a literal, because it could encode another call")]
+    BytesPlaceholder,
+    /// A placeholder's name is empty, too long or not lowercase.
+    #[error("a placeholder's name must be 1 to {MAX_NAME_CHARACTERS} characters of a-z, 0-9 and _")]
+    PlaceholderName,
+    /// A built-in placeholder has the wrong type.
+    #[error("the placeholder `{name}` can't be of type {value_type}")]
+    PlaceholderType {
+        /// `wallet`, `token` or `amount`.
+        name: String,
+        /// The declared type.
+        value_type: ValueType,
+    },
+    /// The amount or a chosen value appears twice.
+    #[error("the placeholder `{0}` may appear only once")]
+    DuplicatePlaceholder(String),
+    /// This placeholder names an asset, but its type is not a `uint`.
+    #[error("`{0}` is an amount, so it requires an unsigned integer type such as uint256")]
+    AmountNotUnsigned(String),
+    /// Neither a symbol nor `{token}` determines the asset of `{amount}`.
+    #[error("the amount must specify its asset, as in `{{amount in usdc}}`")]
+    AmountWithoutAsset,
+    /// The template has `{token}` but no `{amount}`.
+    #[error("`{{token}}` requires an `{{amount}}` placeholder")]
+    TokenWithoutAmount,
 }
 
 /// One argument of a [`Function`].
@@ -111,36 +181,40 @@ impl Function {
 
     /// Rejects placeholders that would let a contract take more than the transfer's amount, or a
     /// different asset.
-    fn check_placeholders(&self) -> Result<(), String> {
+    fn check_placeholders(&self) -> Result<(), TemplateError> {
         let mut names = BTreeSet::new();
         for (_, slot) in self.slots() {
             let name = match slot {
                 ValueSlot::Amount { symbol: None } if !self.has(&ValueSlot::Token) => {
-                    return Err("name the asset that it takes, as in `{amount in usdc}`".to_owned());
+                    return Err(TemplateError::AmountWithoutAsset);
                 }
                 ValueSlot::Amount { .. } => "amount",
                 ValueSlot::Chosen { name, .. } => name,
                 ValueSlot::Fixed(_) | ValueSlot::Wallet | ValueSlot::Token => continue,
             };
             if !names.insert(name) {
-                return Err(format!("`{{{name}}}` can stand in it only once"));
+                return Err(TemplateError::DuplicatePlaceholder(name.to_owned()));
             }
         }
         if self.has(&ValueSlot::Token) && !names.contains("amount") {
-            return Err("with `{token}` it also needs `{amount}`".to_owned());
+            return Err(TemplateError::TokenWithoutAmount);
         }
         Ok(())
     }
 
-    fn read(text: &str) -> Result<Self, String> {
+    /// Parses a template. Unlike that of [`FromStr`], the error doesn't quote it.
+    pub fn parse(text: &str) -> Result<Self, TemplateError> {
+        if text.len() > MAX_CHARACTERS {
+            return Err(TemplateError::TooLong);
+        }
         let mut reader = FunctionReader { rest: text };
         if !reader.word().starts_with(|first: char| !first.is_ascii_digit()) {
-            return Err("begin with its name".to_owned());
+            return Err(TemplateError::MissingName);
         }
         reader.require("(")?;
         let arguments = reader.items_until(")", FunctionReader::argument)?;
         if !reader.rest.is_empty() {
-            return Err("nothing can follow its last `)`".to_owned());
+            return Err(TemplateError::TrailingText);
         }
         let function = Self { text: text.to_owned(), arguments };
         function.check_placeholders()?;
@@ -152,11 +226,9 @@ impl FromStr for Function {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        if text.len() > MAX_CHARACTERS {
-            return Err(TextError(format!("a function has at most {MAX_CHARACTERS} characters")));
-        }
-        Self::read(text).map_err(|reason| {
-            TextError(format!("the function `{}`: {reason}", text.escape_debug()))
+        Self::parse(text).map_err(|error| {
+            let text = text.escape_debug().to_string();
+            TextError(format!("invalid function template `{text:.MAX_CHARACTERS$}`: {error}"))
         })
     }
 }
@@ -197,32 +269,27 @@ impl ValueType {
     }
 
     /// Parses a value of this type into big-endian bytes. The error describes the expected format.
-    pub fn read(self, text: &str) -> Result<Vec<u8>, String> {
+    pub fn read(self, text: &str) -> Result<Vec<u8>, Reason> {
+        let excerpt = || text.chars().take(MAX_EXCERPT_CHARACTERS).collect();
         let hex = || Some(text.strip_prefix("0x")?.to_ascii_lowercase().parse::<Bytes>().ok()?.0);
         let sized = |length: u16| {
             let bytes = hex().filter(|bytes| bytes.len() == usize::from(length));
-            bytes.ok_or_else(|| format!("write 0x and {length} bytes in hexadecimal"))
+            bytes.ok_or_else(|| reasons::abi_fixed_bytes_invalid(excerpt(), length))
         };
         let number = |bits: u16| {
             let number = NftId::read(text).filter(|number| number.bits() <= u32::from(bits));
-            let advice = || format!("write a whole number below 2^{bits}, without leading zeros");
-            number.map(|number| number.0.to_vec()).ok_or_else(advice)
+            let invalid = || reasons::abi_integer_invalid(excerpt(), bits);
+            number.map(|number| number.0.to_vec()).ok_or_else(invalid)
         };
-        let bytes = match self {
+        match self {
             Self::Address => sized(20),
             Self::Bool if ["true", "false"].contains(&text) => Ok(vec![u8::from(text == "true")]),
-            Self::Bool => Err("write true or false".to_owned()),
+            Self::Bool => Err(reasons::abi_bool_invalid(excerpt())),
             Self::Uint { bits } => number(bits),
             Self::Int { bits } => number(bits.saturating_sub(1)),
             Self::FixedBytes { length } => sized(length),
-            Self::Bytes => hex().ok_or_else(|| "write 0x and bytes in hexadecimal".to_owned()),
-        };
-        bytes.map_err(|advice| {
-            format!(
-                "`{:.100}` doesn't fit the type {self}: {advice}",
-                text.escape_debug().to_string()
-            )
-        })
+            Self::Bytes => hex().ok_or_else(|| reasons::abi_bytes_invalid(excerpt())),
+        }
     }
 }
 
@@ -246,25 +313,25 @@ impl ValueSlot {
         value_type: ValueType,
         name: &str,
         symbol: Option<String>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, TemplateError> {
         if symbol.is_some() && !matches!(value_type, ValueType::Uint { .. }) {
-            return Err(format!("`{name}` is an amount, so its type must be one like uint256"));
+            return Err(TemplateError::AmountNotUnsigned(name.to_owned()));
         }
         // Uppercase is rejected, so that `{Wallet}` can't be mistaken for `{wallet}`.
         let is_valid_name = (1..=MAX_NAME_CHARACTERS).contains(&name.len())
             && !name.contains(|letter: char| letter.is_ascii_uppercase());
         match (name, value_type) {
             (_, ValueType::Bytes | ValueType::FixedBytes { .. }) => {
-                Err("bytes must be fixed, because they could hide another call".to_owned())
+                Err(TemplateError::BytesPlaceholder)
             }
             ("wallet", ValueType::Address) => Ok(Self::Wallet),
             ("token", ValueType::Address) => Ok(Self::Token),
             ("amount", ValueType::Uint { .. }) => Ok(Self::Amount { symbol }),
             ("wallet" | "token" | "amount", _) => {
-                Err(format!("`{{{name}}}` can't have the type {value_type}"))
+                Err(TemplateError::PlaceholderType { name: name.to_owned(), value_type })
             }
             _ if is_valid_name => Ok(Self::Chosen { name: name.to_owned(), symbol }),
-            _ => Err(format!("a value's name has 1 to {MAX_NAME_CHARACTERS} of a-z, 0-9 and _")),
+            _ => Err(TemplateError::PlaceholderName),
         }
     }
 }
@@ -290,23 +357,23 @@ impl<'a> FunctionReader<'a> {
         true
     }
 
-    fn require(&mut self, characters: &str) -> Result<(), String> {
+    fn require(&mut self, characters: &'static str) -> Result<(), TemplateError> {
         if self.skip(characters) {
             return Ok(());
         }
-        Err(format!("expected `{characters}` before `{}`", self.rest.escape_debug()))
+        Err(TemplateError::Expected { expected: characters, rest: self.rest.to_owned() })
     }
 
     /// Parses comma-separated items, up to and including `end`.
     fn items_until<T>(
         &mut self,
-        end: &str,
-        read_item: impl Fn(&mut Self) -> Result<T, String>,
-    ) -> Result<Vec<T>, String> {
+        end: &'static str,
+        read_item: impl Fn(&mut Self) -> Result<T, TemplateError>,
+    ) -> Result<Vec<T>, TemplateError> {
         let mut items = Vec::new();
         while !self.skip(end) {
             if self.rest.is_empty() {
-                return Err(format!("a `{end}` is missing"));
+                return Err(TemplateError::Unclosed(end));
             }
             if !items.is_empty() {
                 self.require(", ")?;
@@ -316,31 +383,27 @@ impl<'a> FunctionReader<'a> {
         Ok(items)
     }
 
-    fn argument(&mut self) -> Result<Argument, String> {
+    fn argument(&mut self) -> Result<Argument, TemplateError> {
         if self.skip("(") {
             return self.items_until(")", Self::argument).map(Argument::Tuple);
         }
         let name = self.word();
-        let value_type = ValueType::named(name).ok_or_else(|| {
-            format!("`{name}` is not a type like address, bool, uint256, int128, bytes32 or bytes")
-        })?;
+        let value_type =
+            ValueType::named(name).ok_or_else(|| TemplateError::UnknownType(name.to_owned()))?;
         if value_type != ValueType::Bytes && self.skip("[] [") {
             let slots = self.items_until("]", |reader| reader.slot(value_type))?;
             return Ok(Argument::List(value_type, slots));
         }
         if !self.skip(" ") {
-            return Err(format!(
-                "write after `{name}` what is sent, as in `uint24 500` or `address[] [{{wallet}}]`. \
-                 Lists can't have bytes or a fixed length"
-            ));
+            return Err(TemplateError::MissingValue(value_type));
         }
         Ok(Argument::Single(value_type, self.slot(value_type)?))
     }
 
-    fn slot(&mut self, value_type: ValueType) -> Result<ValueSlot, String> {
+    fn slot(&mut self, value_type: ValueType) -> Result<ValueSlot, TemplateError> {
         if !self.skip("{") {
             let value = self.word();
-            value_type.read(value)?;
+            value_type.read(value).map_err(|cause| TemplateError::Literal { value_type, cause })?;
             return Ok(ValueSlot::Fixed(value.to_owned()));
         }
         let name = self.word();

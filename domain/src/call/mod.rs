@@ -9,9 +9,12 @@ mod allowance;
 mod function;
 
 pub use allowance::Allowance;
-pub use function::{Argument, Function, ValueSlot, ValueType};
+pub use function::{Argument, Function, TemplateError, ValueSlot, ValueType};
 
-use crate::{Amount, Asset, ErrorCode, Intent, Network, Refusal, Tokens, approval_message::Phrase};
+use crate::{
+    Amount, Asset, ErrorCode, Intent, Network, Reason, Refusal, Tokens, approval_message::Phrase,
+    reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -100,11 +103,8 @@ impl Function {
         // The refusals don't list the functions, because not every caller may read the policy.
         match candidates.as_slice() {
             [function] => Ok(function),
-            [] => ErrorCode::DestinationAllowlist.refuse(format!(
-                "the destination has no such function for {asset}: a quorum must add it first"
-            )),
-            _ => ErrorCode::CallInvalid
-                .refuse("several functions have this name, so write the whole text of one"),
+            [] => ErrorCode::DestinationAllowlist.refuse(reasons::call_function_not_found(asset)),
+            _ => ErrorCode::CallInvalid.refuse(reasons::call_function_ambiguous()),
         }
     }
 
@@ -149,13 +149,13 @@ impl Function {
     }
 
     /// Checks that a policy with these tokens may add the function to its allowlist.
-    pub(crate) fn check_admissible(&self, network: Network, tokens: &Tokens) -> Result<(), String> {
+    pub(crate) fn check_admissible(&self, network: Network, tokens: &Tokens) -> Result<(), Reason> {
         let name = self.name();
         let is_forbidden = FORBIDDEN_NAMES.contains(&name)
             || FORBIDDEN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         // A token issuer needs `transferOwnership` when it rotates its wallet.
         if is_forbidden && name != "transferOwnership" {
-            return Err("it pays or gives an allowance, and no limit would count that".to_owned());
+            return Err(reasons::function_bypasses_limits());
         }
         for (_, slot) in self.slots() {
             if let ValueSlot::Amount { symbol: Some(symbol) }
@@ -163,27 +163,24 @@ impl Function {
                 && !asset_named(network, symbol)
                     .is_some_and(|asset| asset.is_native() || tokens.get(asset).is_some())
             {
-                return Err(format!("the policy admits no fungible token `{symbol}` on {network}"));
+                return Err(reasons::function_token_not_admitted(symbol, network));
             }
         }
         let takes = self.takes(network);
         if self.has(&ValueSlot::Token) && takes.fits(network.native_asset()) {
-            return Err("native assets have no contract that `{token}` could name".to_owned());
+            return Err(reasons::function_token_is_native());
         }
         // Given our wallet as the owner, a vault's `withdraw` pays out even without an `{amount}`.
         if self.has_chosen_address()
             && (takes != CallInputAsset::OptionalNative || self.has(&ValueSlot::Wallet))
         {
-            return Err(
-                "it could pay, so nobody may choose an address: write `{wallet}` or a fixed one"
-                    .to_owned(),
-            );
+            return Err(reasons::function_address_not_fixed());
         }
         Ok(())
     }
 }
 
-fn refuse(reason: impl Into<crate::Reason>) -> Result<(), Refusal> {
+fn refuse(reason: Reason) -> Result<(), Refusal> {
     ErrorCode::CallInvalid.refuse(reason)
 }
 
@@ -195,19 +192,17 @@ impl Call {
         let is_unknown =
             |name: &&String| parameters.iter().all(|parameter| parameter.name != *name);
         if let Some(name) = self.values.keys().find(is_unknown) {
-            return refuse(format!("`{}` has no value `{}`", self.function, name.escape_debug()));
+            return refuse(reasons::call_value_unknown(self.function.as_str(), name));
         }
         for CallParameter { name, value_type, asset } in parameters {
             let Some(value) = self.values.get(name) else {
-                return refuse(format!("the value `{name}` is missing"));
+                return refuse(reasons::call_value_missing(name));
             };
-            if let Err(reason) = value_type.read(value) {
-                return refuse(format!("the value `{name}`: {reason}"));
+            if let Err(cause) = value_type.read(value) {
+                return refuse(reasons::call_value_invalid(name, value_type.to_string(), cause));
             }
             if asset.is_some() && value.parse::<Amount>().is_err() {
-                return refuse(format!(
-                    "the value `{name}` is more than the ledger can count (2^128)"
-                ));
+                return refuse(reasons::call_value_too_large(name));
             }
         }
         Ok(())
@@ -218,32 +213,35 @@ impl Call {
         let name = self.function.name();
         let takes = self.function.takes(intent.network);
         if !takes.fits(intent.asset) {
-            let expected = match takes {
-                CallInputAsset::OptionalNative => intent.network.native_asset().to_string(),
-                CallInputAsset::AnyToken => "a fungible token".to_owned(),
-                CallInputAsset::Only(asset) => asset.to_string(),
-            };
-            return refuse(format!("`{name}` needs {expected} as its asset, not {}", intent.asset));
+            let mismatch = |expected| reasons::call_asset_mismatch(name, expected, intent.asset);
+            return refuse(match takes {
+                CallInputAsset::OptionalNative => mismatch(intent.network.native_asset()),
+                CallInputAsset::AnyToken => {
+                    reasons::call_requires_fungible_token(name, intent.asset)
+                }
+                CallInputAsset::Only(asset) => mismatch(asset),
+            });
         }
         if intent.subtract_fee || intent.request.is_some() {
-            return refuse("a call has no invoice, and its fee can't come out of the amount");
+            return refuse(reasons::call_option_unsupported());
         }
         if intent.amount.is_zero() {
             if takes != CallInputAsset::OptionalNative
                 || self.function.as_str() == Function::RECEIVE
             {
-                return refuse(format!("`{name}` needs an amount of more than zero"));
+                return refuse(reasons::call_amount_required(name));
             }
         } else if self.function.has_chosen_address() {
-            return refuse(format!(
-                "`{name}` has an address that the initiator chooses, so its amount must be 0"
-            ));
+            return refuse(reasons::call_amount_not_allowed(name));
         }
         for (value_type, slot) in self.function.slots() {
             if let ValueSlot::Amount { .. } = slot
-                && let Err(reason) = value_type.read(&intent.amount.to_string())
+                && value_type.read(&intent.amount.to_string()).is_err()
             {
-                return refuse(format!("the amount: {reason}"));
+                return refuse(reasons::call_amount_too_large(
+                    intent.asset.amount(intent.amount),
+                    value_type.to_string(),
+                ));
             }
         }
         Ok(())

@@ -20,6 +20,7 @@ macro_rules! catalog {
 catalog! {
     account,
     approval_key,
+    contract_call,
     freeze,
     general,
     key,

@@ -18,9 +18,10 @@ use crate::{
 use strongroom_domain::{
     AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_transfer,
     approval_message::Vote,
-    call::{Call, Function},
+    call::{Call, Function, TemplateError, ValueType},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
+    reasons,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
 };
 use uuid::Uuid;
@@ -192,33 +193,53 @@ fn calls_are_posted_like_payments() {
 }
 
 #[test]
-fn an_invalid_function_template_has_a_helpful_error() {
-    for (text, advice) in [
-        ("", "begin with its name"),
-        ("claim", "expected `(`"),
-        ("claim()\nTo: me", "nothing can follow"),
-        ("claim(bool true", "`)` is missing"),
-        ("claim(bool true,bool true)", "expected `, `"),
-        ("claim(uint 1)", "not a type"),
-        ("claim(uint08 1)", "not a type"),
-        ("claim(bytes33 0x)", "not a type"),
-        ("claim(uint256)", "what is sent"),
-        ("multicall(bytes[] [0x])", "Lists can't have bytes"),
-        ("claim(uint8 256)", "below 2^8"),
-        ("claim(int8 128)", "below 2^7"),
-        ("claim(address 0x12)", "20 bytes"),
-        ("execute(bytes {data})", "must be fixed"),
-        ("execute(bytes32[] [{data}])", "must be fixed"),
-        ("claim(address {Wallet})", "a-z"),
-        ("claim(uint256 {wallet})", "can't have the type"),
-        ("claim(address {to in eth})", "is an amount"),
-        ("claim(address {token})", "also needs"),
-        ("burn(uint256 {amount})", "{amount in usdc}"),
-        ("burn(uint256[] [{amount in usdc}, {amount in usdc}])", "only once"),
-        (&format!("claim(bytes 0x{})", "00".repeat(250)), "500 characters"),
+fn an_invalid_function_template_has_a_specific_error() {
+    use TemplateError as E;
+    let literal = |value_type, cause| E::Literal { value_type, cause };
+    let uint256 = ValueType::Uint { bits: 256 };
+    for (text, expected) in [
+        ("", E::MissingName),
+        ("claim", E::Expected { expected: "(", rest: String::new() }),
+        ("claim()\nTo: me", E::TrailingText),
+        ("claim(bool true", E::Unclosed(")")),
+        (
+            "claim(bool true,bool true)",
+            E::Expected { expected: ", ", rest: ",bool true)".to_owned() },
+        ),
+        ("claim(uint 1)", E::UnknownType("uint".to_owned())),
+        ("claim(uint08 1)", E::UnknownType("uint08".to_owned())),
+        ("claim(bytes33 0x)", E::UnknownType("bytes33".to_owned())),
+        ("claim(uint256)", E::MissingValue(uint256)),
+        ("multicall(bytes[] [0x])", E::MissingValue(ValueType::Bytes)),
+        (
+            "claim(uint8 256)",
+            literal(ValueType::Uint { bits: 8 }, reasons::abi_integer_invalid("256".to_owned(), 8)),
+        ),
+        (
+            "claim(int8 128)",
+            literal(ValueType::Int { bits: 8 }, reasons::abi_integer_invalid("128".to_owned(), 7)),
+        ),
+        (
+            "claim(address 0x12)",
+            literal(ValueType::Address, reasons::abi_fixed_bytes_invalid("0x12".to_owned(), 20)),
+        ),
+        ("execute(bytes {data})", E::BytesPlaceholder),
+        ("execute(bytes32[] [{data}])", E::BytesPlaceholder),
+        ("claim(address {Wallet})", E::PlaceholderName),
+        (
+            "claim(uint256 {wallet})",
+            E::PlaceholderType { name: "wallet".to_owned(), value_type: uint256 },
+        ),
+        ("claim(address {to in eth})", E::AmountNotUnsigned("to".to_owned())),
+        ("claim(address {token})", E::TokenWithoutAmount),
+        ("burn(uint256 {amount})", E::AmountWithoutAsset),
+        (
+            "burn(uint256[] [{amount in usdc}, {amount in usdc}])",
+            E::DuplicatePlaceholder("amount".to_owned()),
+        ),
+        (&format!("claim(bytes 0x{})", "00".repeat(250)), E::TooLong),
     ] {
-        let error = text.parse::<Function>().unwrap_err().to_string();
-        assert!(error.contains(advice), "{error}");
+        assert_eq!(Function::parse(text), Err(expected), "{text}");
     }
 }
 
@@ -278,26 +299,36 @@ fn a_request_must_match_its_function_template() {
     let mut ledger = ledger_with_contracts();
     let with_values = |values| paying(1, call(1, ROUTER, SWAP, values));
     let block = call(1, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]);
-    for (intent, advice) in [
-        (with_values(&[]), "`least` is missing"),
-        (with_values(&[("least", "1"), ("wallet", ROUTER)]), "no value `wallet`"),
-        (with_values(&[("least", "1\nTo: me")]), "the value `least`"),
-        (with_values(&[("least", &"9".repeat(40))]), "2^128"),
-        (swap(1, 0), "more than zero"),
-        (swap(1, 65_536), "below 2^16"),
-        (Intent { subtract_fee: true, ..swap(1, 1) }, "its fee"),
-        (paying(1, call(1, ROUTER, "claim()", &[])), "needs ethereum-dev/eth"),
+    let not_a_number = reasons::abi_integer_invalid("1\nTo: me".to_owned(), 256);
+    for (intent, expected) in [
+        (with_values(&[]), reasons::call_value_missing("least")),
+        (
+            with_values(&[("least", "1"), ("wallet", ROUTER)]),
+            reasons::call_value_unknown(SWAP, "wallet"),
+        ),
+        (
+            with_values(&[("least", "1\nTo: me")]),
+            reasons::call_value_invalid("least", "uint256".to_owned(), not_a_number),
+        ),
+        (with_values(&[("least", &"9".repeat(40))]), reasons::call_value_too_large("least")),
+        (swap(1, 0), reasons::call_amount_required("swap")),
+        (
+            swap(1, 65_536),
+            reasons::call_amount_too_large(usdc().amount(Amount::new(65_536)), "uint16".to_owned()),
+        ),
+        (Intent { subtract_fee: true, ..swap(1, 1) }, reasons::call_option_unsupported()),
+        (
+            paying(1, call(1, ROUTER, "claim()", &[])),
+            reasons::call_asset_mismatch("claim", ETH, usdc()),
+        ),
         (
             Intent { amount: Amount::new(5), ..call(1, tokens::CONTRACT, BURN, &[]) },
-            "needs ethereum-dev/usdc",
+            reasons::call_asset_mismatch("burn", usdc(), ETH),
         ),
-        (Intent { amount: Amount::new(5), ..block }, "must be 0"),
+        (Intent { amount: Amount::new(5), ..block }, reasons::call_amount_not_allowed("block")),
     ] {
         let refusal = ledger.execute(request(&ledger, 1, intent)).unwrap_err();
-        assert!(
-            refusal.code == ErrorCode::CallInvalid && refusal.reason.contains(advice),
-            "{refusal}"
-        );
+        assert_eq!((refusal.code, refusal.reason), (ErrorCode::CallInvalid, expected));
     }
 }
 

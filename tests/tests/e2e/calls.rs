@@ -370,7 +370,7 @@ fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
 fn wrong_requests_are_refused(contracts: &Contracts) {
     let fund = &contracts.fund;
     let mint = contracts.request(fund, "usdx.mint", 0, "eth");
-    contracts.assert_refused(&mint, "call-invalid", "`new` is missing");
+    contracts.assert_refused(&mint, "call-invalid", "call_value_missing");
     let whole_mint = with_values(mint, json!({ "new": "1" }));
     contracts.assert_refused(&whole_mint, "destination-rejects", "not the issuer");
     let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
@@ -379,7 +379,7 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
     contracts.assert_refused(&payment, "destination-allowlist", "no plain payments");
     let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");
-    contracts.assert_refused(&unlisted, "destination-allowlist", "no such function");
+    contracts.assert_refused(&unlisted, "destination-allowlist", "call_function_not_found");
 }
 
 fn a_reverted_call_costs_its_fee(contracts: &Contracts) {

@@ -8,7 +8,8 @@
 //! timestamp, so the block height serves as their high-water mark.
 
 use crate::{
-    DepositId, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, usage::hour_of,
+    DepositId, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
+    usage::hour_of,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -146,16 +147,10 @@ impl ClosedItems {
 
 fn check(may_be_pruned: bool, date: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if may_be_pruned {
-        let reason = format!(
-            "the id is of {date}, and ids of that time are forgotten: use a new one. An order of that day may have been carried out, so look for its reference before you order it again"
-        );
-        return ErrorCode::IdDate.refuse(reason);
+        return ErrorCode::IdDate.refuse(reasons::id_too_old(date));
     }
     if date > now.plus_seconds(MAX_AHEAD_S) {
-        let reason = format!(
-            "the id is of {date}, which is in the future: use a UUID of version 7, or an order of today"
-        );
-        return ErrorCode::IdDate.refuse(reason);
+        return ErrorCode::IdDate.refuse(reasons::id_in_future(date));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@
 
 use crate::{
     Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, event::events,
-    policy::Label, text::named_enum,
+    policy::Label, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -90,18 +90,13 @@ impl Counterparty {
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || ".-:".contains(c);
         if !is_lei(&self.lei.to_string()) {
-            return ErrorCode::CounterpartyInvalid.refuse(
-                "its LEI has 20 letters and digits, of which the last two are check digits",
-            );
+            return ErrorCode::CounterpartyInvalid.refuse(reasons::counterparty_lei_invalid());
         }
         if !is_country(&self.country.to_string()) {
-            let reason = "its country has two capital letters, such as AT";
-            return ErrorCode::CounterpartyInvalid.refuse(reason);
+            return ErrorCode::CounterpartyInvalid.refuse(reasons::counterparty_country_invalid());
         }
         if !self.host.to_string().chars().all(is_allowed) {
-            return ErrorCode::CounterpartyInvalid.refuse(
-                "its host has no scheme and no path: write travel.bank.example or travel.bank.example:8443",
-            );
+            return ErrorCode::CounterpartyInvalid.refuse(reasons::counterparty_host_invalid());
         }
         Ok(())
     }
@@ -113,8 +108,8 @@ impl Counterparties {
         new.check()?;
         let owners = [self.by_key.get(&new.tls_key), self.by_host.get(&new.host)];
         if owners.into_iter().flatten().any(|owner| *owner != new.lei) {
-            let reason = "another counterparty VASP has this TLS key or host";
-            return ErrorCode::CounterpartyInvalid.refuse(reason);
+            return ErrorCode::CounterpartyInvalid
+                .refuse(reasons::counterparty_key_or_host_taken());
         }
         Ok(())
     }

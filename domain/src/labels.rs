@@ -6,7 +6,7 @@
 
 use crate::{
     AccountId, Aggregate, ClientId, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, TextError,
-    Timestamp, WalletId, event::events, policy::Label, text::as_text,
+    Timestamp, WalletId, event::events, policy::Label, reasons, text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -82,7 +82,8 @@ impl FromStr for LabelTarget {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "`{text}` can't have a label: expected `wallet-`, `signer-`, `client-` or `account-`, and an id"
+                "invalid label target `{text}`: expected `wallet-`, `signer-`, `client-` or \
+                 `account-`, followed by an ID"
             ))
         };
         let (kind, id) = text.split_once('-').ok_or_else(refuse)?;
@@ -148,16 +149,12 @@ impl Aggregate for Labels {
             return match changed.proposal {
                 // Idempotent, because an API caller retries if the response was lost.
                 None => Ok(Vec::new()),
-                Some(_) => ErrorCode::LabelState.refuse(format!("{label} is its label already")),
+                Some(_) => ErrorCode::LabelState.refuse(reasons::label_unchanged(label)),
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labeled.needs_quorum_to_edit() => {
-                ErrorCode::LabelState.refuse(format!(
-                    "approvers know this {} as {before}: a quorum must approve another label",
-                    labeled.kind()
-                ))
-            }
+            (Some(before), None) if labeled.needs_quorum_to_edit() => ErrorCode::LabelState
+                .refuse(reasons::label_change_requires_quorum(labeled.kind(), before)),
             (Some(_) | None, _) => Ok(vec![changed.into()]),
         }
     }

@@ -9,10 +9,11 @@
 //! still listed, so compliance officers must accept it first.
 
 use crate::{
-    Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp,
+    Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Reason, Refusal, Timestamp,
     event::events,
     governance::ServiceAccountSignature,
     policy::{Label, ListRules},
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,7 +101,7 @@ pub enum Command {
     Accept(Accepted),
 }
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::ListInvalid.refuse(reason)
 }
 
@@ -133,41 +134,34 @@ impl SanctionsLists {
     /// contents, and is not from an older or much shorter file that officers have not accepted.
     fn check(&self, read: &ListRead) -> Result<(), Refusal> {
         if !read.list.is_id() {
-            return refuse("a list's name has 1 to 40 of a-z, 0-9 and -");
+            return refuse(reasons::sanctions_list_name_invalid());
         }
         if read.added.len().saturating_add(read.removed.len()) > MAX_CHANGES {
-            return refuse(format!("one entry has at most {MAX_CHANGES} changes"));
+            return refuse(reasons::sanctions_update_too_large(MAX_CHANGES));
         }
         let names = |address: &Address| {
             self.named_by.get(address).is_some_and(|lists| lists.contains(&read.list))
         };
         if read.added.iter().any(names) || !read.removed.iter().all(names) {
-            return refuse("it adds an address that the list has, or removes one that it lacks");
+            return refuse(reasons::sanctions_update_inconsistent());
         }
         let last_read = self.known.get(&read.list);
         if read.after != last_read.map(|last_read| last_read.at) {
-            return refuse("an entry about the list is missing before this one, or was added");
+            return refuse(reasons::sanctions_update_out_of_sequence());
         }
         let Some(last_read) = last_read else { return Ok(()) };
         if read.signed.at <= last_read.at {
-            return refuse(format!("the list was read later, at {}", last_read.at));
+            return refuse(reasons::sanctions_update_not_newer(last_read.at));
         }
         if self.accepted.get(&read.list) == Some(&read.sha256) {
             return Ok(());
         }
         if read.published < last_read.published {
-            return refuse(format!(
-                "a newer file, of {}, was read already: two compliance officers must accept this one",
-                last_read.published
-            ));
+            return refuse(reasons::sanctions_file_outdated(last_read.published));
         }
         let min_entries = last_read.entries.saturating_sub(last_read.entries / MAX_LOSS_DIVISOR);
         if read.entries < min_entries {
-            return refuse(format!(
-                "the file has {} entries, and the last one had {}: two compliance officers must \
-                 accept it",
-                read.entries, last_read.entries
-            ));
+            return refuse(reasons::sanctions_file_shrank(read.entries, last_read.entries));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use crate::{
     id::{dated, is_derived},
     policy::Label,
     proposal::Subject,
+    reasons,
     text::as_text,
 };
 use std::{fmt, str::FromStr};
@@ -22,7 +23,7 @@ pub struct Date(u64);
 
 /// The error for parsing a string that is not a valid `YYYY-MM-DD` date.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a day: expected the form 2026-12-21, from 1970 to 9999")]
+#[error("invalid date: expected YYYY-MM-DD, with a year from 1970 to 9999")]
 pub struct DateError;
 
 impl Date {
@@ -108,19 +109,19 @@ impl Subject {
 /// This must run before all other rules. The first request may have used up the balance or the
 /// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
-    let earlier = if let Command::RequestTransfer { intent, .. } = command
+    let duplicate = if let Command::RequestTransfer { intent, .. } = command
         && intent.reference.is_some()
         && state.transfers.contains_key(&intent.transfer)
     {
-        format!("transfer {}", intent.transfer)
+        reasons::external_id_used_by_transfer(intent.transfer)
     } else if let Command::Propose { proposal, subject: Subject::BookTransfer(_), .. } = command
         && state.proposals.contains_key(proposal)
     {
-        format!("proposal {proposal}")
+        reasons::external_id_used_by_book_transfer(*proposal)
     } else {
         return Ok(());
     };
-    ErrorCode::IdTaken.refuse(format!("{earlier} has used this reference: see what became of it"))
+    ErrorCode::IdTaken.refuse(duplicate)
 }
 
 /// Checks that an order's transfer ID is derived from its reference, and that any other withdrawal
@@ -143,12 +144,8 @@ pub(crate) fn check_proposal_id(
 
 fn check_id(id: uuid::Uuid, expected: Option<uuid::Uuid>) -> Result<(), Refusal> {
     let reason = match expected {
-        Some(expected) if expected != id => {
-            format!("an order with this reference has the id {expected}")
-        }
-        None if is_derived(id) => {
-            "ids of UUID version 8 are for orders with a reference: use version 7".to_owned()
-        }
+        Some(expected) if expected != id => reasons::order_id_mismatch(expected.to_string()),
+        None if is_derived(id) => reasons::id_reserved_for_orders(),
         Some(_) | None => return Ok(()),
     };
     ErrorCode::Reference.refuse(reason)

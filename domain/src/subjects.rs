@@ -7,7 +7,7 @@
 
 use crate::{
     Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, event::events,
-    governance::ServiceAccountSignature, policy::Label, text::named_enum,
+    governance::ServiceAccountSignature, policy::Label, reasons, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -197,17 +197,16 @@ impl DataSubjects {
 
     fn check_erasure(&self, erased: &Erased) -> Result<(), Refusal> {
         if erased.purposes.is_empty() {
-            return ErrorCode::SubjectInvalid.refuse("it names no purpose");
+            return ErrorCode::SubjectInvalid.refuse(reasons::erasure_purpose_missing());
         }
         if erased.purposes.contains(&Purpose::Case) {
-            return ErrorCode::SubjectInvalid
-                .refuse("the log must not show whether there was a case");
+            return ErrorCode::SubjectInvalid.refuse(reasons::erasure_reveals_case());
         }
         let is_old = |purpose: &Purpose| {
             self.erased_at(erased.subject, *purpose).is_some_and(|at| erased.signed.at < at)
         };
         if erased.purposes.iter().any(is_old) {
-            return ErrorCode::SubjectInvalid.refuse("the data was erased again since");
+            return ErrorCode::SubjectInvalid.refuse(reasons::erasure_superseded());
         }
         Ok(())
     }
@@ -238,12 +237,12 @@ impl Aggregate for DataSubjects {
                 Ok(Vec::new())
             }
             Command::DestroyKey(destroyed) if destroyed.oldest_backup > destroyed.signed.at => {
-                ErrorCode::SubjectInvalid.refuse("backups from the future can't be gone")
+                ErrorCode::SubjectInvalid.refuse(reasons::oldest_backup_in_future())
             }
             Command::DestroyKey(destroyed) => Ok(vec![destroyed.into()]),
             Command::Seal(sealed) if sealed.until <= self.sealed_until() => Ok(Vec::new()),
             Command::Seal(sealed) if sealed.until > sealed.signed.at => {
-                ErrorCode::SubjectInvalid.refuse("a day that isn't over can't be sealed")
+                ErrorCode::SubjectInvalid.refuse(reasons::access_log_day_not_over())
             }
             Command::Seal(sealed) => Ok(vec![sealed.into()]),
         }

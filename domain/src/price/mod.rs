@@ -6,7 +6,7 @@
 
 use crate::{
     Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, event::events,
-    policy::Label,
+    policy::Label, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,17 +86,13 @@ impl Aggregate for Prices {
 
     fn decide(&self, quoted: Quoted) -> Result<Vec<PriceEvent>, Refusal> {
         if quoted.minor_units.is_zero() {
-            return ErrorCode::PriceInvalid.refuse("a price of nothing would let every limit pass");
+            return ErrorCode::PriceInvalid.refuse(reasons::price_zero());
         }
         match self.get(quoted.asset) {
             // Recording the same quote again is idempotent.
             Some(last) if *last == Quote::from(&quoted) => Ok(Vec::new()),
             Some(last) if quoted.at <= last.at => {
-                let reason = format!(
-                    "the last price is from {}, and this one from {}: use a newer one",
-                    last.at, quoted.at
-                );
-                ErrorCode::PriceInvalid.refuse(reason)
+                ErrorCode::PriceInvalid.refuse(reasons::price_not_newer(quoted.at, last.at))
             }
             Some(_) | None => Ok(vec![quoted.into()]),
         }

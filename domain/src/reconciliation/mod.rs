@@ -19,6 +19,7 @@ use crate::{
     event::events,
     freeze::check_reason,
     policy::Label,
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -279,24 +280,19 @@ impl Reconciliation {
     /// wallet also has an open shortfall of the asset, or if `amount` is zero or exceeds the
     /// surplus.
     pub fn surplus(&self, id: DiscrepancyId, amount: Amount) -> Result<&DiscrepancyKind, Refusal> {
-        let refuse = |reason: String| ErrorCode::DiscrepancyState.refuse(reason);
+        let refuse = |reason| ErrorCode::DiscrepancyState.refuse(reason);
         let Some(Discrepancy { kind, .. }) = self.open.get(&id) else {
-            return refuse(not_open(id));
+            return refuse(reasons::discrepancy_not_open(id));
         };
         let (DiscrepancyKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
         else {
-            return refuse(
-                "no chain has more than the log, so there is nothing to credit".to_owned(),
-            );
+            return refuse(reasons::discrepancy_not_surplus());
         };
         if self.has_shortfall(*wallet, *asset) {
-            let reason = "the wallet has had a shortfall since this surplus: resolve that first";
-            return refuse(reason.to_owned());
+            return refuse(reasons::surplus_blocked_by_shortfall(*wallet));
         }
         if amount.is_zero() || amount > more {
-            return refuse(format!(
-                "the discrepancy is {more}: credit at least 1 and at most that"
-            ));
+            return refuse(reasons::surplus_credit_out_of_range(asset.amount(more)));
         }
         Ok(kind)
     }
@@ -315,10 +311,6 @@ impl Reconciliation {
     }
 }
 
-fn not_open(id: DiscrepancyId) -> String {
-    format!("no discrepancy {id} is open")
-}
-
 impl Aggregate for Reconciliation {
     const KIND: &'static str = "reconciliation";
     type Command = Command;
@@ -330,8 +322,7 @@ impl Aggregate for Reconciliation {
                 if self.open.contains_key(&new.discrepancy)
                     || self.resolved.contains(&new.discrepancy)
                 {
-                    let reason = "there is or was a discrepancy with this id already";
-                    return ErrorCode::IdTaken.refuse(reason);
+                    return ErrorCode::IdTaken.refuse(reasons::discrepancy_id_taken());
                 }
                 if let DiscrepancyKind::Balance { block, .. } = &new.kind {
                     check_name(block.hash.as_str())?;
@@ -344,7 +335,8 @@ impl Aggregate for Reconciliation {
                 if self.open.contains_key(&resolved.discrepancy) {
                     return Ok(vec![resolved.into()]);
                 }
-                ErrorCode::DiscrepancyState.refuse(not_open(resolved.discrepancy))
+                ErrorCode::DiscrepancyState
+                    .refuse(reasons::discrepancy_not_open(resolved.discrepancy))
             }
             Command::Credit(credited) => {
                 self.surplus(credited.discrepancy, credited.amount)?;

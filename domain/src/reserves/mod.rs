@@ -23,11 +23,12 @@ pub use history::EpochClaims;
 
 use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
-    Position, ProposalId, Refusal, Timestamp, Tokens, UserId, WalletId,
+    Position, ProposalId, Reason, Refusal, Timestamp, Tokens, UserId, WalletId,
     account::ActiveAccount,
     aggregate::EventMisfit,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
+    reasons,
     wallet::Wallet,
 };
 use claims::{Sum, describe};
@@ -134,7 +135,7 @@ pub enum Command {
 /// every reader of the log keeps the signatures.
 const MAX_SIGNATURE_BYTES: usize = 2_000;
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::ReservesState.refuse(reason)
 }
 
@@ -152,8 +153,8 @@ impl Reserves {
     pub fn current(&self, number: u32) -> Result<&Epoch, Refusal> {
         match &self.open {
             Some(epoch) if epoch.number == number => Ok(epoch),
-            Some(epoch) => refuse(format!("epoch {} is open, not {number}", epoch.number)),
-            None => refuse(format!("epoch {number} is not open")),
+            Some(epoch) => refuse(reasons::reserves_epoch_mismatch(epoch.number, number)),
+            None => refuse(reasons::reserves_epoch_not_open(number)),
         }
     }
 
@@ -343,10 +344,10 @@ impl Epoch {
             return Ok(Vec::new());
         }
         if !self.trees.is_empty() {
-            return refuse("the epoch has other roots already");
+            return refuse(reasons::reserves_already_committed());
         }
         if !committed.trees.keys().eq(self.owed.keys()) {
-            return refuse("an epoch has one tree for each asset that is owed to anybody");
+            return refuse(reasons::reserves_trees_mismatch());
         }
         Ok(vec![committed.into()])
     }
@@ -355,18 +356,18 @@ impl Epoch {
         check_name(counted.block.hash.as_str())?;
         for (id, on_chain) in &counted.wallets {
             let Some(Reserve { network, assets, .. }) = self.wallets.get(id) else {
-                return refuse(format!("wallet {id} held nothing"));
+                return refuse(reasons::reserves_wallet_not_in_epoch(*id));
             };
             if *network != counted.network {
-                return refuse(format!("wallet {id} is not on {}", counted.network));
+                return refuse(reasons::reserves_wallet_network_mismatch(*id, counted.network));
             }
             if !assets.iter().map(|held| &held.asset).eq(on_chain.keys()) {
-                return refuse(format!("name every asset that wallet {id} held, and no other"));
+                return refuse(reasons::reserves_assets_mismatch(*id));
             }
             let lacks_more =
                 |(held, on_chain): (&HeldAsset, &OnChain)| on_chain.missing > held.ledger;
             if assets.iter().zip(on_chain.values()).any(lacks_more) {
-                return refuse(format!("wallet {id} can't lack more than it held"));
+                return refuse(reasons::reserves_shortfall_exceeds_balance(*id));
             }
         }
         // Keep the first block recorded for a wallet, because its key may already have signed for
@@ -379,15 +380,15 @@ impl Epoch {
 
     fn prove(&self, proven: Proven) -> Result<Vec<ReservesEvent>, Refusal> {
         if !(1..=MAX_SIGNATURE_BYTES).contains(&proven.signature.len()) {
-            return refuse(format!("a signature has 1 to {MAX_SIGNATURE_BYTES} bytes"));
+            return refuse(reasons::reserves_signature_length_invalid(MAX_SIGNATURE_BYTES));
         }
         match self.wallets.get(&proven.wallet) {
             Some(reserve) if reserve.is_proven() => Ok(Vec::new()),
             Some(Reserve { block: Some(_), .. }) if !self.trees.is_empty() => {
                 Ok(vec![proven.into()])
             }
-            Some(_) => refuse("the log must name the liabilities and the wallet's block first"),
-            None => refuse(format!("wallet {} held nothing", proven.wallet)),
+            Some(_) => refuse(reasons::reserves_signature_premature()),
+            None => refuse(reasons::reserves_wallet_not_in_epoch(proven.wallet)),
         }
     }
 
@@ -398,17 +399,13 @@ impl Epoch {
         user: UserId,
     ) -> Result<Vec<ReservesEvent>, Refusal> {
         let Some(liabilities) = self.liabilities() else {
-            return refuse("its liabilities are not committed yet");
+            return refuse(reasons::reserves_not_committed());
         };
         if unproven != self.unproven() {
-            let left = self.unproven();
-            return refuse(format!(
-                "the keys of {left} wallets have not signed, not of {unproven}: wait, or seal \
-                 without these {left}"
-            ));
+            return refuse(reasons::reserves_unproven_count_mismatch(self.unproven(), unproven));
         }
         let Some(totals) = self.totals() else {
-            return refuse("its wallets come to more than 2^128 base units");
+            return refuse(reasons::amount_overflow());
         };
         let reserves = Digest::sha256(&self.manifest());
         let epoch = self.number;
@@ -416,10 +413,7 @@ impl Epoch {
         let mut events = Vec::new();
         if let Some(commitments) = hidden {
             if let Some((asset, _)) = totals.iter().find(|(_, total)| total.held < total.owed) {
-                return refuse(format!(
-                    "wallets hold less {asset} than clients are owed: hidden totals would claim the \
-                     opposite"
-                ));
+                return refuse(reasons::reserves_shortfall_cannot_be_hidden(*asset));
             }
             events.push(Hidden { epoch, user, commitments, root }.into());
         }
@@ -437,13 +431,10 @@ impl Aggregate for Reserves {
         match command {
             Command::Open(proposal) => {
                 if let Some(open) = &self.open {
-                    return refuse(format!(
-                        "epoch {} is open: seal or abort it first",
-                        open.number
-                    ));
+                    return refuse(reasons::reserves_epoch_already_open(open.number));
                 }
                 let Some(epoch) = self.epochs.checked_add(1) else {
-                    return refuse("there are no more numbers for epochs");
+                    return refuse(reasons::reserves_epochs_exhausted());
                 };
                 Ok(vec![Opened { epoch, proposal }.into()])
             }
@@ -460,7 +451,7 @@ impl Aggregate for Reserves {
             }
             Command::Remark(remarked) => {
                 if !self.sealed.contains(&remarked.epoch) {
-                    return refuse(format!("epoch {} is not sealed", remarked.epoch));
+                    return refuse(reasons::reserves_epoch_not_sealed(remarked.epoch));
                 }
                 check_reason(&remarked.reason)?;
                 Ok(vec![remarked.into()])

@@ -14,6 +14,7 @@ use crate::{
     governance::ServiceAccountSignature,
     id::derived,
     policy::{Label, LabelError},
+    reasons,
     text::{as_text, named_enum},
 };
 use serde::{Deserialize, Serialize};
@@ -226,8 +227,8 @@ impl FromStr for ScreeningCheck {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "no check is called `{text}`: expected `service:` and a name, `travel-rule`, `ownership`, `lists`, or \
-                 `observers:` and a number from 1 to 9"
+                "unknown screening check `{text}`: expected `service:<name>`, `travel-rule`, \
+                 `ownership`, `lists` or `observers:<1-9>`"
             ))
         };
         match text {
@@ -326,7 +327,7 @@ impl Aggregate for Screening {
     type Event = ScreeningEvent;
 
     fn decide(&self, result: ScreeningResult) -> Result<Vec<ScreeningEvent>, Refusal> {
-        let refuse = |reason: &str| ErrorCode::ScreeningInvalid.refuse(reason);
+        let refuse = |reason| ErrorCode::ScreeningInvalid.refuse(reason);
         let new = NewestResult::from(&result);
         match self.newest(&result.check) {
             // Idempotent, because the compliance server retries when it doesn't know whether a
@@ -339,9 +340,11 @@ impl Aggregate for Screening {
             Some(NewestResult { verdict: ScreeningVerdict::Clear, period: None, .. })
                 if result.verdict != ScreeningVerdict::Refuse =>
             {
-                refuse("compliance officers have cleared it already")
+                refuse(reasons::screening_already_cleared_by_officers())
             }
-            Some(newest) if is_older(&new, newest) => refuse("there is a newer result already"),
+            Some(newest) if is_older(&new, newest) => {
+                refuse(reasons::screening_result_superseded())
+            }
             Some(_) | None => Ok(vec![result.into()]),
         }
     }

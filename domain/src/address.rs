@@ -19,8 +19,8 @@ pub struct Address(Arc<str>);
 /// found.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "an address is 1 to 128 ASCII letters, digits, colons and underscores; found {0} characters or \
-     another sign"
+    "invalid address ({0} characters): expected 1 to 128 ASCII letters, digits, colons or \
+     underscores"
 )]
 pub struct AddressError(usize);
 

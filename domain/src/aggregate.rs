@@ -30,7 +30,7 @@ pub trait Aggregate: Default + Clone {
 
 /// The log contains an impossible event. The process must stop and alert an operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the log is corrupt: {event} cannot follow while the {aggregate} is {state}")]
+#[error("the log is corrupt: event {event} is invalid while the {aggregate} is {state}")]
 pub struct Corrupt {
     /// The kind of aggregate, such as `account`.
     pub aggregate: &'static str,

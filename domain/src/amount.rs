@@ -130,8 +130,8 @@ impl FromStr for Amount {
         let units = text.parse::<u128>().ok().filter(|units| units.to_string() == text);
         units.map(Self).ok_or_else(|| {
             TextError(format!(
-                "`{text}` is not an amount: expected whole base units as a decimal string without sign, leading \
-                 zeros or separators"
+                "invalid amount `{text}`: expected an integer in base units, without a sign, \
+                 leading zeros or separators"
             ))
         })
     }
@@ -147,7 +147,7 @@ mod tests {
     fn an_amount_has_one_spelling() {
         for wrong in ["", "+5", "007", "-1", "1.0", "1e3", " 1", "1_000"] {
             let message = wrong.parse::<Amount>().unwrap_err().to_string();
-            assert!(message.starts_with(&format!("`{wrong}` is not an amount")), "{message}");
+            assert!(message.starts_with(&format!("invalid amount `{wrong}`")), "{message}");
         }
         assert_eq!("0".parse(), Ok(Amount::ZERO));
         assert_eq!(u128::MAX.to_string().parse(), Ok(Amount(u128::MAX)));

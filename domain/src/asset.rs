@@ -127,8 +127,8 @@ impl FromStr for Asset {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "no asset is called `{text}`: expected `<network>/<symbol>`, for example `litecoin-regtest/ltc`, \
-                 or `<network>/<symbol>#<number>` for an item of a collection"
+                "unknown asset `{text}`: expected `<network>/<symbol>`, such as \
+                 `litecoin-regtest/ltc`, or `<network>/<symbol>#<token ID>` for an NFT"
             ))
         };
         let (name, item) = match text.split_once('#') {
@@ -192,7 +192,7 @@ impl FromStr for TokenId {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "`{text}` identifies no token: expected `<standard>:<contract>`, for example \
+                "invalid token identifier `{text}`: expected `<standard>:<contract>`, such as \
                  `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`"
             ))
         };

@@ -49,7 +49,7 @@ impl FromStr for Bytes {
     fn from_str(text: &str) -> Result<Self, TextError> {
         lower::decode_vec(text)
             .map(Self)
-            .map_err(|_| TextError("not lower-case hex with an even number of digits".to_owned()))
+            .map_err(|_| TextError("expected an even number of lowercase hex digits".to_owned()))
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
             assert!(text.parse::<Bytes>().is_err(), "{text}");
             let json = serde_json::to_string(text).unwrap();
             let refused = serde_json::from_str::<Bytes>(&json).unwrap_err().to_string();
-            assert!(refused.contains("lower-case hex"), "{refused}");
+            assert!(refused.contains("lowercase hex"), "{refused}");
         }
         assert!(serde_json::from_str::<Bytes>("[1, 2]").is_err());
     }

@@ -135,9 +135,9 @@ all_events! {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DecodeError {
     /// The type is unknown: a newer build wrote the event, or it is not a Strongroom event.
-    #[error("event {kind} is unknown to this build: use a newer one")]
+    #[error("unknown event type {kind}: upgrade to a newer build")]
     Unknown { kind: String },
     /// The JSON does not match the fields of the event's type.
-    #[error("the fields of {kind} do not fit its type: {error}")]
+    #[error("malformed {kind} event: {error}")]
     Malformed { kind: String, error: String },
 }

@@ -31,7 +31,7 @@ macro_rules! ids {
             fn from_str(text: &str) -> Result<Self, TextError> {
                 let kind = stringify!($name);
                 let refuse = || {
-                    TextError(format!("`{text}` is not a {kind}: expected a lower-case hyphenated UUID"))
+                    TextError(format!("invalid {kind} `{text}`: expected a lowercase hyphenated UUID"))
                 };
                 let id = Uuid::try_parse(text).map_err(|_| refuse())?;
                 // Accept only the canonical form. Otherwise one event could have two hashes.

@@ -242,7 +242,7 @@ networks! {
 
 /// The error for parsing an unknown network name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("no network is called `{0}`: expected one of {names}", names = Network::names())]
+#[error("unknown network `{0}`: expected one of {names}", names = Network::names())]
 pub struct NetworkError(String);
 
 impl Network {

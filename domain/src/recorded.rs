@@ -41,7 +41,7 @@ pub struct RecordedEvent<'a> {
 
 /// An entry that this build can't decode. Either a newer build wrote it, or the log is corrupt.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("entry {position} can't be read: {reason}")]
+#[error("failed to decode entry {position}: {reason}")]
 pub struct UnreadableEntry {
     /// The entry's position in the log.
     pub position: Position,
@@ -57,10 +57,10 @@ pub enum Unreadable {
     #[error(transparent)]
     Payload(#[from] PayloadError),
     /// The command can't be deserialized.
-    #[error("the command does not fit its type: {0}")]
+    #[error("malformed command: {0}")]
     Command(String),
     /// The event with this number (starting at 1) isn't a `[stream, type, fields]` array.
-    #[error("event {number} is not a stream, a type and fields")]
+    #[error("event {number} is not a `[stream, type, fields]` array")]
     Shape { number: usize },
     /// An event has an unknown type or invalid fields.
     #[error(transparent)]
@@ -70,7 +70,7 @@ pub enum Unreadable {
     ProtocolVersion(#[from] UnknownProtocolVersion),
     /// The payload decodes, but isn't in canonical form. Accepting it would let one decision have
     /// two hashes.
-    #[error("the payload is not written as this build writes it")]
+    #[error("the payload is not in canonical form")]
     Spelling,
 }
 

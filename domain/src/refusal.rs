@@ -341,7 +341,7 @@ impl FromStr for ErrorCode {
 
     fn from_str(text: &str) -> Result<Self, TextError> {
         let code = Self::ALL.iter().copied().find(|code| code.id() == text);
-        code.ok_or_else(|| TextError(format!("no error code is called `{text}`")))
+        code.ok_or_else(|| TextError(format!("unknown error code `{text}`")))
     }
 }
 

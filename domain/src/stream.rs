@@ -81,7 +81,8 @@ impl FromStr for Stream {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "`{text}` names no stream: expected `governance` or `<aggregate>-<id>`"
+                "invalid stream `{text}`: expected `<aggregate>-<id>` or a name such as \
+                 `governance`"
             ))
         };
         match text {

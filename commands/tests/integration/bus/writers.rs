@@ -168,6 +168,6 @@ async fn a_log_that_cannot_be_applied_is_not_served() {
 async fn a_log_with_an_event_of_a_newer_build_is_not_served() {
     let (bus, _) = funded(memory(), 1000).await;
     let reason = refused_with(&bus, r#"["governance","governance.amended",{}]"#).await;
-    let newer = "event governance.amended is unknown to this build: use a newer one";
+    let newer = "unknown event type governance.amended";
     assert!(reason.contains(newer), "{reason}");
 }

@@ -73,7 +73,7 @@ impl Job for Controls {
         let now = self.0.bus.now();
         let head = self.0.bus.log().head().position.get();
         let caught_up = self.0.projections.wait_for(head, began + CATCH_UP_TIMEOUT).await;
-        caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
+        caught_up.map_err(StepError::unavailable)?;
         let controls = self.0.controls.clone();
         let checked = self
             .0
@@ -81,10 +81,8 @@ impl Job for Controls {
             .read(move |view| view.evidence(quarter_start(now), now, controls))
             .await;
         let report = checked.map_err(|error| match error {
-            QueryError::Database(_) | QueryError::Closed => {
-                StepError::Unavailable(error.to_string())
-            }
-            QueryError::Filter(_) => StepError::Failed(error.to_string()),
+            QueryError::Database(_) | QueryError::Closed => StepError::unavailable(error),
+            QueryError::Filter(_) => StepError::failed(error),
             QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
         })?;
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));

@@ -119,8 +119,8 @@ impl OutboxWriter {
         let proposals: BTreeMap<_, _> = proposals.collect();
         let Some(last) = proposals.values().max().copied() else { return Ok(BTreeMap::new()) };
         let caught_up = self.projections.wait_until_applied(last, Instant::now() + CATCH_UP).await;
-        caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
-        let unreadable = |error: QueryError| StepError::Unavailable(error.to_string());
+        caught_up.map_err(StepError::unavailable)?;
+        let unreadable = |error: QueryError| StepError::unavailable(error);
         let mut transfers = BTreeMap::new();
         for proposal in proposals.into_keys() {
             let filter = Filter::equals("proposal", proposal);
@@ -191,7 +191,7 @@ impl Job for OutboxWriter {
         let webhook = name.clone();
         let storing = move || webhooks.outbox().advance(&webhook, &messages, last);
         let stored = tokio::task::spawn_blocking(storing).await;
-        stored.map_err(|error| StepError::Failed(error.to_string()))??;
+        stored.map_err(StepError::failed)??;
         progress.cursor = last;
         for lane in lanes {
             self.webhooks.wake(Queue { webhook: name.clone(), lane });

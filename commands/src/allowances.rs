@@ -71,7 +71,7 @@ impl Job for Allowances {
                     "the contract may keep its allowance, because the revocation has failed",
                 );
                 let action = "find out why: the server tries again by itself";
-                Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer, action)))
+                Ok(Next::Wait(wait.until(*not_before).alert_with(Role::Officer, action)))
             }
             AllowanceStep::Revoke(network) => {
                 let next =
@@ -122,7 +122,7 @@ pub(crate) async fn request_internal_transfer(
     };
     let wait = StateReason::new(format!("the call's allowance can't be changed: {refusal}"));
     let action = "remove the cause, or propose to the quorum what removes it";
-    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert(Role::Initiator, action)))
+    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert_with(Role::Initiator, action)))
 }
 
 /// Returns the next move, with a max fee that the budget, the account and the wallet can all afford.

@@ -175,7 +175,7 @@ impl ChainNodes {
 /// The error if a network has no node. The worker sets the item aside, because only a restart with another
 /// configuration helps.
 pub(crate) fn no_node(network: Network) -> StepError {
-    StepError::Failed(format!("no node of {network} is configured"))
+    StepError::Failed(format!("no node of {network} is configured").into())
 }
 
 #[cfg(test)]

@@ -138,7 +138,9 @@ impl InternalTransfers {
             // The cause is a freeze, a quarantined key, or too little money for the fees.
             Err(CommandError::Refused(refusal)) => {
                 let action = "remove the cause, or propose to the quorum what removes it";
-                Ok(Next::Wait(StateReason::new(refusal.to_string()).alert(Role::Initiator, action)))
+                Ok(Next::Wait(
+                    StateReason::new(refusal.to_string()).alert_with(Role::Initiator, action),
+                ))
             }
             Err(error) => Err(error.into()),
         }
@@ -317,7 +319,7 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
 fn not_allowed(refusal: &Refusal) -> Step {
     let reason = format!("clients' deposits stay at their addresses: {}", refusal.reason);
     let action = "propose a policy that gives the network a gas station: an account and its limits";
-    Step::Wait(StateReason::new(reason).alert(Role::Compliance, action))
+    Step::Wait(StateReason::new(reason).alert_with(Role::Compliance, action))
 }
 
 /// Waits with an alert, because an internal transfer costs more than is approved. Only a quorum, lower fees, or the next day can end
@@ -343,7 +345,7 @@ fn too_expensive(limits: &InternalTransferLimits) -> Step {
             "wait for lower fees, or propose a policy with a higher max fee for the gas station",
         ),
     };
-    Step::Wait(StateReason::new(reason).alert(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action))
 }
 
 /// Waits with an alert, because tokens can't pay for their own move, and the address `at` lacks the network's native
@@ -357,7 +359,7 @@ fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step
     } else {
         "wait for lower fees or the client's next deposit, which brings more, or close the tokens in the policy"
     };
-    Step::Wait(StateReason::new(reason).alert(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action))
 }
 
 fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
@@ -431,7 +433,7 @@ fn wait_with_gas_alert(
     let daily_cost = quantity(limits.total);
     let reason = format!("{payer} has {available}; a day's fee budget is {daily_cost}");
     let action = "pay more to it, before clients' deposits have to wait";
-    Step::Wait(StateReason { reason, ..wait }.alert(Role::Initiator, action))
+    Step::Wait(StateReason { reason: reason.into(), ..wait }.alert_with(Role::Initiator, action))
 }
 
 /// Retires the key of a wallet that was emptied, once nothing needs the key.
@@ -442,7 +444,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
     match key {
         None => {
             let wait = StateReason::new("its key is quarantined");
-            Step::Wait(wait.alert(Role::Officer, "ask the quorum to release the key"))
+            Step::Wait(wait.alert_with(Role::Officer, "ask the quorum to release the key"))
         }
         Some(key) if key.retired && left.is_zero() => Step::Done,
         Some(key) if key.retired => {

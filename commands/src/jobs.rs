@@ -107,11 +107,9 @@ impl ReadState for Bus {
 impl From<CommandError> for StepError {
     fn from(error: CommandError) -> Self {
         match error {
-            CommandError::Refused(_) | CommandError::KeyReused { .. } => {
-                Self::Failed(error.to_string())
-            }
+            CommandError::Refused(_) | CommandError::KeyReused { .. } => Self::failed(error),
             CommandError::Conflict { reason } | CommandError::Unavailable { reason } => {
-                Self::Unavailable(reason)
+                Self::unavailable(reason)
             }
             CommandError::Corrupt { reason } => Self::Corrupt(reason),
         }
@@ -123,17 +121,17 @@ impl From<SignerCallError> for StepError {
         match error {
             SignerCallError::Unreachable { .. }
             | SignerCallError::NeedsOfflineSession { .. }
-            | SignerCallError::Lost { .. } => Self::Unavailable(error.to_string()),
+            | SignerCallError::Lost { .. } => Self::unavailable(error),
             SignerCallError::Unknown { .. }
             | SignerCallError::Malformed { .. }
-            | SignerCallError::OtherLog { .. } => Self::Failed(error.to_string()),
+            | SignerCallError::OtherLog { .. } => Self::failed(error),
         }
     }
 }
 
 impl From<NotWitnessed> for StepError {
     fn from(error: NotWitnessed) -> Self {
-        Self::Unavailable(error.to_string())
+        Self::unavailable(error)
     }
 }
 

@@ -40,6 +40,6 @@ impl Job for Overdrafts {
             "client {client} has used deposits that a reorg took back, and owes {quantity}"
         );
         let action = "ask the client for it; their account pays nothing until a deposit covers it";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
     }
 }

@@ -39,7 +39,7 @@ impl Job for Prices {
     }
 
     async fn step(&self, _: &&'static str, refused: &mut Refused) -> Result<Next, StepError> {
-        for quoted in self.source.read().await.map_err(StepError::Unavailable)? {
+        for quoted in self.source.read().await.map_err(StepError::unavailable)? {
             let asset = quoted.asset;
             let at = quoted.at;
             let recorded = self.bus.read(|state| state.prices.get(asset).map(|price| price.at));
@@ -64,7 +64,7 @@ impl Job for Prices {
             let reason = format!("the ledger refused the price of {}", refused.join("; "));
             StateReason::new(reason)
                 .until(next)
-                .alert(Role::Administrator, "correct the price source")
+                .alert_with(Role::Administrator, "correct the price source")
         }))
     }
 }

@@ -148,7 +148,7 @@ impl Job for Epochs {
             Stage::Closed(Some(_)) => match self.record(Command::OpenReserves).await {
                 // The domain refuses if no client is owed anything yet.
                 Err(StepError::Failed(reason)) => {
-                    Ok(Next::Wait(self.wait(reason, OPENING_RETRY_INTERVAL)))
+                    Ok(Next::Wait(self.wait(reason.to_string(), OPENING_RETRY_INTERVAL)))
                 }
                 opened => opened,
             },
@@ -164,7 +164,7 @@ impl Job for Epochs {
                         "ask the observers' operators why, or seal the epoch without these wallets";
                     let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
                     return Ok(Next::Wait(
-                        wait.alert(Role::Officer, action).delayed(OBSERVERS_ALERT_DELAY),
+                        wait.alert_with(Role::Officer, action).delayed(OBSERVERS_ALERT_DELAY),
                     ));
                 }
                 if unsigned.is_empty() {
@@ -213,9 +213,9 @@ impl Epochs {
         let Some(facts) = facts.filter(|facts| facts.number == epoch) else {
             return Ok(Next::Continue);
         };
-        let secret = (self.secret)(epoch).map_err(StepError::Failed)?;
+        let secret = (self.secret)(epoch).map_err(StepError::failed)?;
         let build = move || trees(&claims, &facts, &secret).map_err(|error| error.to_string());
-        let trees = blocking(build).await.map_err(StepError::Failed)?;
+        let trees = blocking(build).await.map_err(StepError::failed)?;
         self.record(Command::CommitReserves(Committed { epoch, trees })).await
     }
 
@@ -248,12 +248,12 @@ impl Epochs {
     fn wait_for_others(&self, uncounted: &BTreeSet<Network>) -> Next {
         if uncounted.is_empty() {
             let wait = StateReason::new("the keys of all wallets have signed");
-            return Next::Wait(wait.alert(Role::Officer, "seal the epoch, or abort it"));
+            return Next::Wait(wait.alert_with(Role::Officer, "seal the epoch, or abort it"));
         }
         let Some(Comparisons { last, .. }) = &self.comparisons else {
             let wait = StateReason::new("nothing compares the wallets with their chains");
             let action = "set `reconciliation` in the server's configuration";
-            return Next::Wait(wait.alert(Role::Administrator, action));
+            return Next::Wait(wait.alert_with(Role::Administrator, action));
         };
         let compared = last.times();
         let has_no_node =
@@ -262,7 +262,7 @@ impl Epochs {
             let wait =
                 self.wait(format!("no node of {network} is configured"), COMPARISON_CHECK_INTERVAL);
             let action = "connect one, or let an officer seal the proof without its wallets";
-            return Next::Wait(wait.alert(Role::Administrator, action));
+            return Next::Wait(wait.alert_with(Role::Administrator, action));
         }
         let names: Vec<_> = uncounted.iter().map(ToString::to_string).collect();
         let reason = format!("wallets are being compared with {}", names.join(", "));
@@ -284,7 +284,7 @@ impl Epochs {
                 format!("the keys of {} wallets have not signed ({reason})", unsigned.len());
             let action = "restore their signers, or seal the epoch without these wallets";
             return Ok(Next::Wait(
-                self.wait(reason, SIGNING_RETRY_INTERVAL).alert(Role::Officer, action),
+                self.wait(reason, SIGNING_RETRY_INTERVAL).alert_with(Role::Officer, action),
             ));
         }
         let signing: Vec<_> = wallets.iter().map(|wallet| self.sign_one(epoch, *wallet)).collect();

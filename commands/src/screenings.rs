@@ -182,7 +182,7 @@ impl Screenings {
         let wait =
             StateReason::new(format!("a sanctions list was not read for {half_age_s} seconds"));
         let action = "see why the compliance server doesn't read it: soon nothing will be paid";
-        Next::Wait(wait.alert(Role::Compliance, action))
+        Next::Wait(wait.alert_with(Role::Compliance, action))
     }
 
     /// Raises an alert if clients must be reviewed soon.
@@ -196,7 +196,7 @@ impl Screenings {
         let wait = StateReason::new(format!("{due} clients must be reviewed within 30 days"));
         let action = "review them, and ask the quorum for compliance: after that date, their transfers \
                       are refused";
-        Next::Wait(wait.alert(Role::Compliance, action))
+        Next::Wait(wait.alert_with(Role::Compliance, action))
     }
 
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
@@ -209,7 +209,7 @@ impl Screenings {
 pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
     let action = "ask the observers' operators why they don't agree, or look at the chain yourselves and \
                   propose `confirm-on-chain`";
-    let wait = StateReason::new(refusal.reason).alert(Role::Compliance, action);
+    let wait = StateReason::new(refusal.reason).alert_with(Role::Compliance, action);
     wait.delayed(OBSERVERS_ALERT_DELAY).shared("observers")
 }
 
@@ -228,5 +228,5 @@ fn wait(clearing: &ScreeningStatus) -> StateReason {
     };
     let wait = StateReason::new(reason);
     let action = "read the record on the compliance pages, and decide";
-    if needs_human { wait.alert(Role::Compliance, action) } else { wait }
+    if needs_human { wait.alert_with(Role::Compliance, action) } else { wait }
 }

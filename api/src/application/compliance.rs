@@ -242,7 +242,7 @@ impl Application {
                 subject: item.to_string(),
                 compared_at: compared_at.map(|at| at.to_string()),
                 fails: waiting.as_ref().is_some_and(|waiting| waiting.is_error),
-                state_reason: waiting.map(|waiting| waiting.reason),
+                state_reason: waiting.map(|waiting| waiting.reason.to_string()),
             }
         });
         let tokens = self.bus().read(State::tokens);
@@ -259,7 +259,7 @@ impl Application {
         // The job raises an alert if it has skipped blocks, or if the node has another chain.
         let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
             let waiting = self.worker().waiting(Blocks::NAME, network);
-            let reason = waiting.filter(|waiting| waiting.alert.is_some())?.reason;
+            let reason = waiting.filter(|waiting| waiting.alert.is_some())?.reason.to_string();
             Some(views::UnreadBlocks { network: network.to_string(), reason })
         });
         views::ReconciliationStatus {

@@ -220,7 +220,7 @@ const RESERVES_STATE_REASON: ComputedField = ComputedField {
         // The job has one item for all proofs, so its reason is about the open one.
         let is_open = read_open_epoch(application, row, |_| ()).is_some();
         let waiting = application.worker().waiting(Epochs::NAME, ITEM).filter(|_| is_open);
-        Ok(json!(waiting.map(|waiting| waiting.reason)))
+        Ok(json!(waiting.map(|waiting| waiting.reason.to_string())))
     },
 };
 
@@ -486,7 +486,7 @@ fn waiting(
 ) -> Result<Value, QueryError> {
     let mut waiting_items =
         jobs.iter().filter_map(|job| application.worker().waiting(job, row.text(id_column)));
-    Ok(waiting_items.next().map_or(Value::Null, |item| item.reason.into()))
+    Ok(waiting_items.next().map_or(Value::Null, |item| item.reason.to_string().into()))
 }
 
 /// The streams of a transfer, of its proposal, and of what compliance reported about it.

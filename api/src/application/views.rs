@@ -751,17 +751,17 @@ views! {
     /// Something that only a human can resolve.
     Alert from alerts::Alert as alert {
         /// The background job that can't continue.
-        job: String = alert.job,
+        job: String = alert.job.clone(),
         /// What waits: a transfer, a key, a network, or a service that several items wait for.
-        subject: String = alert.subject,
+        subject: String = alert.subject.clone(),
         /// The labels of the signers that the subject names, if they have any.
         label: Option<String> = None,
         /// What is wrong.
-        reason: String = alert.reason,
+        reason: String = alert.summary(&Default::default()),
         /// Since when something has been wrong.
         since: String = alert.since.to_string(),
         /// What a human should do.
-        action: String = alert.action,
+        action: String = alert.action(&Default::default()),
         /// The role of the users who can do it.
         role: String = alert.role.name().to_owned(),
         /// How many items wait.

@@ -238,10 +238,10 @@ impl Mailer {
             .delayed(Duration::from_secs(self.config.pause_s));
         if matches!(error, MailError::Refused(_)) {
             let action = "correct this user's e-mail address, or see the mail server's log";
-            return wait.alert(Role::Administrator, action);
+            return wait.alert_with(Role::Administrator, action);
         }
         let action = "restore the mail server, or correct [mail]: no e-mail is being delivered";
-        wait.alert(Role::Administrator, action).shared("mail-server")
+        wait.alert_with(Role::Administrator, action).shared("mail-server")
     }
 }
 

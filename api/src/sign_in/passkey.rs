@@ -199,7 +199,7 @@ impl Job for CopiedPasskeys {
         }
         let reason = "this user's passkey may have been copied, because its counter went back";
         let action = "ask the user whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
     }
 }
 

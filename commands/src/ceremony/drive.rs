@@ -55,7 +55,9 @@ impl Ceremonies {
             other => other,
         };
         match result.map_err(Stop::into_error) {
-            Err(StepError::Unavailable(reason)) => self.signers.missing(reason, &signers),
+            Err(StepError::Unavailable(reason)) => {
+                self.signers.missing(reason.to_string(), &signers)
+            }
             result => result.map(|()| Next::Continue),
         }
     }

@@ -59,7 +59,7 @@ impl Stop {
     pub(super) fn into_error(self) -> StepError {
         match self {
             Self::Wait(reason) | Self::Restart(reason) | Self::Fail { reason, .. } => {
-                StepError::Unavailable(reason)
+                StepError::Unavailable(reason.into())
             }
             Self::Error(error) => error,
         }

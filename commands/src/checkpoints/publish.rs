@@ -136,7 +136,7 @@ impl Publisher {
             }
             Err(reason) => {
                 health.failed(&reason);
-                Err(StepError::Unavailable(reason))
+                Err(StepError::Unavailable(reason.into()))
             }
         }
     }
@@ -153,7 +153,7 @@ impl Publisher {
         if !is_saved && let Err(reason) = blocking(move || keeper.keep(&checkpoint.text)).await {
             let reason = format!("the checkpoint can't be written: {reason}");
             health.set_write_error(Some(reason.clone()));
-            return Err(StepError::Unavailable(reason));
+            return Err(StepError::Unavailable(reason.into()));
         }
         health.set_write_error(None);
         on_disk.send_replace(Some(newest));
@@ -174,7 +174,7 @@ impl Publisher {
                       (docs/operate/problems.md)";
         let wait = StateReason::new(format!("there is no new checkpoint: {reason}"))
             .until(after(self.0.bus.now(), TROUBLE_INTERVAL));
-        Next::Wait(wait.alert(Role::Administrator, action).delayed(TROUBLE_ALERT_AFTER))
+        Next::Wait(wait.alert_with(Role::Administrator, action).delayed(TROUBLE_ALERT_AFTER))
     }
 
     /// Reports why a witness doesn't cosign. Raises an alert if it has another history of the log.
@@ -182,9 +182,9 @@ impl Publisher {
         let health = self.0.health.now();
         let Some(reason) = health.silent.get(witness) else { return Ok(Next::Done) };
         if !health.forks.contains(witness) {
-            return Err(StepError::Unavailable(reason.clone()));
+            return Err(StepError::Unavailable(reason.clone().into()));
         }
         let action = "find out which copy of the log is right (docs/operate/recovery.md)";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason.clone()).alert_with(Role::Administrator, action)))
     }
 }

@@ -125,7 +125,7 @@ impl Job for Blocks {
         let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
         // No network is ever set aside, because a human may repair the node at any time.
         match reader.step(memory).await {
-            Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
+            Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason.into())),
             result => result,
         }
     }
@@ -173,11 +173,11 @@ fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<StateReason
         format!("the node gives block {height}, but {count} before aren't read, from {lowest} on");
     let action = "connect a node that has them, and let an officer resolve the network's open discrepancies: \
                   their deposits aren't credited until then";
-    Some(StateReason::new(reason).alert(Role::Administrator, action))
+    Some(StateReason::new(reason).alert_with(Role::Administrator, action))
 }
 
 fn chain_changed() -> StepError {
-    StepError::Unavailable("the chain changed while it was read".to_owned())
+    StepError::Unavailable("the chain changed while it was read".to_owned().into())
 }
 
 impl Reader<'_> {
@@ -187,7 +187,7 @@ impl Reader<'_> {
             Err(error @ NodeError::WrongChain { .. }) => {
                 let wait = StateReason::new(error.to_string()).until(after(bus.now(), *interval));
                 let action = "correct the node, or its url under [[nodes]]";
-                return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
+                return Ok(Next::Wait(wait.alert_with(Role::Administrator, action)));
             }
             tip => tip?,
         };
@@ -219,7 +219,7 @@ impl Reader<'_> {
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
                 let reason = format!("the node is behind: it lacks block {height}, read before");
-                return Err(StepError::Unavailable(reason));
+                return Err(StepError::Unavailable(reason.into()));
             }
         }
         // Other jobs count confirmations from the tip, so they learn of it before its blocks are
@@ -300,7 +300,8 @@ impl Reader<'_> {
         if from < memory.block_history.next() {
             let mut parent = None;
             if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
-                let missing = || StepError::Unavailable(format!("the node lacks block {height}"));
+                let missing =
+                    || StepError::Unavailable(format!("the node lacks block {height}").into());
                 let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
                 parent = Some(BlockRef { height, hash });
             }

@@ -56,12 +56,12 @@ impl Rejected {
             Next::Continue => StateReason::new(reason).until(now),
             Next::Wait(wait) if wait.alert.is_some() => {
                 let reason = format!("{}; {reason}", wait.reason);
-                return Next::Wait(StateReason { reason, ..wait });
+                return Next::Wait(StateReason { reason: reason.into(), ..wait });
             }
-            Next::Wait(wait) => StateReason { reason, ..wait },
+            Next::Wait(wait) => StateReason { reason: reason.into(), ..wait },
         };
         let action = "ask the token's issuer, who may have paused it, or frozen the address; \
                       other deposits move meanwhile";
-        Next::Wait(wait.alert(Role::Officer, action))
+        Next::Wait(wait.alert_with(Role::Officer, action))
     }
 }

@@ -130,7 +130,7 @@ fn swept(step: Step) -> InternalRequested {
 
 fn alert(step: Step) -> String {
     let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-    wait.alert.expect("an alert").action
+    wait.reason.to_string()
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
             StateReason::new("an internal transfer"),
         );
         let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-        (wait.reason, wait.alert.is_some())
+        (wait.reason.to_string(), wait.alert.is_some())
     };
     assert_eq!(says(0), ("an internal transfer".to_owned(), false));
     let (reason, is_alert) = says(1);

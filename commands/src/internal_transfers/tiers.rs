@@ -85,7 +85,9 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         (Err(refusal), _) | (_, Err(refusal)) => {
             let reason = format!("the wallet's max balance has no effect: {}", refusal.reason);
             let action = "propose a policy that names a colder wallet and a gas station";
-            return Ok(Some(Step::Wait(StateReason::new(reason).alert(Role::Compliance, action))));
+            return Ok(Some(Step::Wait(
+                StateReason::new(reason).alert_with(Role::Compliance, action),
+            )));
         }
     };
     if active_wallet.funds.free(asset) > max_balance.max {
@@ -100,7 +102,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         let wait =
             StateReason::new("it runs low, although a refill was asked for").until(next_refill);
         let action = "approve a refill, or propose a policy in which the wallet keeps more";
-        return Ok(Some(Step::Wait(wait.alert(Role::Initiator, action))));
+        return Ok(Some(Step::Wait(wait.alert_with(Role::Initiator, action))));
     }
     request_refill(input, &max_balance, &limits).map(Some)
 }
@@ -184,7 +186,7 @@ fn request_refill(
     if amount.is_zero() {
         let reason = format!("it runs low, and wallet {colder} has nothing to refill it with");
         let action = "pay more into our wallets, or propose a policy with other max balances";
-        return Ok(Step::Wait(StateReason::new(reason).alert(Role::Initiator, action)));
+        return Ok(Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)));
     }
     let intent = Intent { wallet: colder, ..own_intent(input, limits, asset, amount, destination) };
     let expires_at = now.plus_seconds(state.transfer_lifetime_s(colder)?);

@@ -70,7 +70,7 @@ impl Job for Proofs {
             Err(Stop::Wait(reason)) => self.signers.missing(reason, &active.signers()),
             Err(Stop::Cosigners(reason)) => {
                 let action = "let these cosigners sign the proof, and import their signatures";
-                Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
             }
             Err(Stop::Error(error)) => Err(error),
         }

@@ -303,7 +303,7 @@ impl Reconciliation {
         }
         let action = "find out why the network's wallets aren't being compared with the chain \
                       (docs/operate/reconciliation.md)";
-        Next::Wait(wait.alert(Role::Administrator, action).delayed(STALLED_AFTER))
+        Next::Wait(wait.alert_with(Role::Administrator, action).delayed(STALLED_AFTER))
     }
 
     /// Raises an alert while the discrepancy is open.
@@ -315,7 +315,7 @@ impl Reconciliation {
         let Some(about) = self.bus.read(about) else { return Next::Done };
         let wait = StateReason::new(format!("{about}: the log and the other record differ"));
         let action = "find the cause, and resolve the discrepancy or propose to credit it";
-        Next::Wait(wait.alert(Role::Officer, action))
+        Next::Wait(wait.alert_with(Role::Officer, action))
     }
 
     async fn late_blocks(&self, item: &Item) -> Option<tokio::sync::MutexGuard<'_, u64>> {
@@ -337,7 +337,8 @@ impl Reconciliation {
         else {
             return wait;
         };
-        StateReason { reason, ..wait }.alert(Role::Initiator, "open a channel, or refill the node")
+        StateReason { reason: reason.into(), ..wait }
+            .alert_with(Role::Initiator, "open a channel, or refill the node")
     }
 
     /// Starts a scan of the wallets' addresses, or waits for it for some seconds. Compares its result with the log.
@@ -384,7 +385,7 @@ impl Reconciliation {
         };
         let Some(scan) = scanning.take() else { return nothing() };
         // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
-        let holdings = response.map_err(|error| StepError::Failed(error.to_string()))?;
+        let holdings = response.map_err(StepError::failed)?;
         let Some((holdings, is_look_up)) = holdings else {
             let percent = node.holdings_progress().await?.unwrap_or_default();
             let reason = format!("its node is busy with another scan, at {percent} %");
@@ -393,7 +394,7 @@ impl Reconciliation {
         Ok(complete(scan.compare(&self.bus, holdings, required).await?, is_look_up))
     }
 
-    fn wait(&self, delay: Duration, reason: impl Into<String>) -> Comparison {
+    fn wait(&self, delay: Duration, reason: impl Into<strongroom_domain::Reason>) -> Comparison {
         Comparison::Waiting(StateReason::new(reason).until(after(self.bus.now(), delay)))
     }
 
@@ -420,13 +421,13 @@ impl Reconciliation {
             let counted = timeout(COUNT_TIMEOUT, self.read_model.count(ledger)).await;
             let counted =
                 counted.unwrap_or_else(|_| Err("the read model does not respond".to_owned()));
-            if let Some((ledger, model)) = counted.map_err(StepError::Unavailable)? {
+            if let Some((ledger, model)) = counted.map_err(StepError::unavailable)? {
                 return Ok(differing_counters(&ledger, &model));
             }
             sleep(RETRY_DELAY).await;
         }
         let reason = "new entries came too fast to count both sides at the same entry";
-        Err(StepError::Unavailable(reason.to_owned()))
+        Err(StepError::Unavailable(reason.to_owned().into()))
     }
 }
 

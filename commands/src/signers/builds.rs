@@ -78,12 +78,12 @@ impl Signers {
         if let Some(problem) = problem {
             let reason = format!("the log lacks the report of what the signer runs: {problem}");
             let action = "check the signer's clock and its log file (docs/operate/builds.md)";
-            return Next::Wait(StateReason::new(reason).alert(Role::Administrator, action));
+            return Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action));
         }
         match self.not_admitted().remove(&signer) {
-            Some(reason) => {
-                Next::Wait(StateReason::new(reason).alert(Role::Administrator, ADMIT_OR_UPDATE))
-            }
+            Some(reason) => Next::Wait(
+                StateReason::new(reason).alert_with(Role::Administrator, ADMIT_OR_UPDATE),
+            ),
             None => Next::Done,
         }
     }

@@ -127,12 +127,12 @@ impl Signers {
             return Ok(self.check_offline_sessions(signer));
         };
         let alert = |reason: &str, action: &str| {
-            Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
+            Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
         };
         match &*peer.connection.borrow() {
             SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),
             SignerConnection::Disconnected { reason, action: None } => {
-                Err(StepError::Unavailable(reason.clone()))
+                Err(StepError::Unavailable(reason.clone().into()))
             }
             SignerConnection::Disconnected { reason, action: Some(action) } => {
                 alert(reason, action)
@@ -147,12 +147,12 @@ impl Signers {
     fn check_clock(&self, signer: SignerId) -> Next {
         if let Some(reason) = self.0.clock.own_difference(signer) {
             let action = "correct the server's clock (docs/operate/problems.md)";
-            let wait = StateReason::new(reason).alert(Role::Administrator, action);
+            let wait = StateReason::new(reason).alert_with(Role::Administrator, action);
             return Next::Wait(wait.shared("the server's clock"));
         }
         let Some(reason) = self.0.clock.difference(signer) else { return Next::Done };
         let action = "correct the clock that is wrong (docs/operate/problems.md)";
-        Next::Wait(StateReason::new(reason).alert(Role::Administrator, action))
+        Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action))
     }
 
     /// Raises an alert if the bag with an air-gapped signer's mnemonic may have been opened,
@@ -172,7 +172,7 @@ impl Signers {
             );
             let action = "find out who opened it, and quarantine the signer if that was unauthorized \
                           (docs/operate/cold.md)";
-            return Next::Wait(StateReason::new(reason).alert(Role::Officer, action));
+            return Next::Wait(StateReason::new(reason).alert_with(Role::Officer, action));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;
@@ -180,7 +180,7 @@ impl Signers {
         let reason = format!("no offline session has tested the signer's keys since {at}");
         let action = "visit this offline signer, also if nothing else waits, or retire it \
                       (docs/operate/offline-session.md)";
-        let wait = StateReason::new(reason).alert(Role::KeyCustodian, action);
+        let wait = StateReason::new(reason).alert_with(Role::KeyCustodian, action);
         Next::Wait(wait.shared(signer.to_string()))
     }
 
@@ -194,7 +194,7 @@ impl Signers {
             // The signer will never use the key again. The next request for a signature shows why.
             Ok(SignerResponse::Refused(refusal))
                 if matches!(refusal.code, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
-            _ => return Err(StepError::Unavailable(reason)),
+            _ => return Err(StepError::Unavailable(reason.into())),
         }
         self.lock_unusable_keys().remove(&(signer, key));
         tracing::info!(%signer, %key, "a signer can use its key again");

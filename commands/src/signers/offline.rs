@@ -74,12 +74,14 @@ impl Signers {
         let awaiting_session = signers.iter().filter(|signer| self.needs_offline_session(**signer));
         let awaiting_session: Vec<_> = awaiting_session.map(ToString::to_string).collect();
         if awaiting_session.is_empty() {
-            return Err(StepError::Unavailable(reason));
+            return Err(StepError::Unavailable(reason.into()));
         }
         let names = awaiting_session.join(", ");
         let action =
             format!("visit these offline signers (docs/operate/offline-session.md): {names}");
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::KeyCustodian, action).shared(names)))
+        Ok(Next::Wait(
+            StateReason::new(reason).alert_with(Role::KeyCustodian, action).shared(names),
+        ))
     }
 
     /// Wakes the jobs after an offline session was recorded.

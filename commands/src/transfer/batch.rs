@@ -107,10 +107,9 @@ impl Transfers {
         let estimate = Estimate::Succeeds { gas: 0 };
         let planned =
             build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;
-        let (PlannedTx { unsigned, fee }, spends) =
-            planned.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let (PlannedTx { unsigned, fee }, spends) = planned.map_err(StepError::unavailable)?;
         let Spends::Utxos(utxos) = spends else {
-            return Err(StepError::Failed("a batch must spend UTXOs".to_owned()));
+            return Err(StepError::Failed("a batch must spend UTXOs".to_owned().into()));
         };
         let key = payer.key.plan.key;
         let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };

@@ -196,7 +196,7 @@ impl MultisigAttempt {
     /// Puts the signatures into the transaction, which is then complete.
     fn combine(&self) -> Result<SignedTx, StepError> {
         let partials: Vec<PartialSignatures> = self.partials.values().cloned().collect();
-        self.unsigned.combine(&partials).map_err(|error| StepError::Failed(error.to_string()))
+        self.unsigned.combine(&partials).map_err(StepError::failed)
     }
 }
 
@@ -268,9 +268,9 @@ impl Transfers {
         let stored = match self.bus.read(|state| StoredAttempt::load(state, id)) {
             Ok(stored) => stored,
             Err(PsbtError::Refused(refusal)) => return Ok(wait_for_key(&refusal)),
-            Err(error) => return Err(StepError::Failed(error.to_string())),
+            Err(error) => return Err(StepError::failed(error)),
         };
-        let mut attempt = stored.parse().map_err(|error| StepError::Failed(error.to_string()))?;
+        let mut attempt = stored.parse().map_err(StepError::failed)?;
         let trusted = self.bus.read(|state| trusted_participants(state, &stored.key));
         if attempt.missing_cosigners() > 0
             && let Some(next) =
@@ -298,7 +298,9 @@ impl Transfers {
                 match partial {
                     Ok(partial) => {
                         let logged = to_log(attempt.number, &partial).ok_or_else(|| {
-                            StepError::Failed(format!("signer {signer} has an invalid place"))
+                            StepError::Failed(
+                                format!("signer {signer} has an invalid place").into(),
+                            )
                         })?;
                         let command = Command::RecordPartial { transfer: id, partial: logged };
                         self.execute(command).await?;
@@ -446,7 +448,7 @@ impl Transfers {
             } else {
                 (Role::Administrator, ADMIT_OR_UPDATE)
             };
-            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alert(role, action)));
+            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alert_with(role, action)));
         }
         // If an attempt was ever signed, it may be on the chain, so only a quorum can end the transfer.
         if attempts.complete.is_empty() && attempts.returns.is_none() {
@@ -454,7 +456,7 @@ impl Transfers {
             return self.give_up(transfer, attempts, reason, signing).await;
         }
         let action = "propose to cancel the transfer";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
     }
 
     /// Looks for an attempt that cosigners completed and submitted with their own software, and records the first that a
@@ -482,9 +484,10 @@ impl Transfers {
                 continue;
             };
             let signed = unsigned.check_signed(&Bytes(raw)).map_err(|error| {
-                StepError::Failed(format!(
-                    "a node has attempt {attempt}, which others submitted, but: {error}"
-                ))
+                StepError::Failed(
+                    format!("a node has attempt {attempt}, which others submitted, but: {error}")
+                        .into(),
+                )
             })?;
             tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "others submitted it");
             let command = record_found(id, attempt, attempt == attempts.current.attempt, signed);

@@ -170,7 +170,8 @@ async fn estimate_fee(
     transfer: &TransferRequest,
 ) -> Result<FeeEstimate, Refusal> {
     let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, transfer)).await;
-    let timed_out = |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned()));
+    let timed_out =
+        |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned().into()));
     let reason = match planned.unwrap_or_else(timed_out) {
         // An order to our own node offers the whole max fee.
         Ok(Ok(_)) if transfer.intent.network.has_own_node() => {
@@ -265,7 +266,7 @@ pub(crate) async fn estimate(
     match estimate {
         // This error says nothing about the payment: some providers have nodes that are behind, for example. So it
         // doesn't count as a payment that would fail.
-        Err(error @ NodeError::Rejected { .. }) => Err(StepError::Unavailable(error.to_string())),
+        Err(error @ NodeError::Rejected { .. }) => Err(StepError::unavailable(error)),
         estimate => Ok(estimate?),
     }
 }

@@ -66,11 +66,14 @@ impl Transfers {
             return self.cancel(id, attempts, &reason).await;
         }
         let silent: Vec<_> = silent.iter().map(ToString::to_string).collect();
-        Err(StepError::Unavailable(format!(
-            "{reason}; it is canceled on its chain at {until}, or when an officer quarantines \
+        Err(StepError::Unavailable(
+            format!(
+                "{reason}; it is canceled on its chain at {until}, or when an officer quarantines \
              them, unless these signers abstain before: {}",
-            silent.join(", ")
-        )))
+                silent.join(", ")
+            )
+            .into(),
+        ))
     }
 
     /// Ends an unsigned batch with a member that signers would refuse, so that the others don't wait for it. All are

@@ -285,7 +285,7 @@ impl Transfers {
         let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
         Some(
             StateReason::new(refusal.to_string())
-                .alert(Role::Initiator, "propose to lift the freeze"),
+                .alert_with(Role::Initiator, "propose to lift the freeze"),
         )
     }
 
@@ -344,13 +344,18 @@ impl Transfers {
     }
 
     /// Waits for something that ends without the server, for `delay` at most.
-    fn wait(&self, delay: Duration, reason: impl Into<String>) -> StateReason {
+    fn wait(&self, delay: Duration, reason: impl Into<strongroom_domain::Reason>) -> StateReason {
         StateReason::new(reason).until(after(self.bus.now(), delay))
     }
 
     /// Waits with an alert, and looks regularly whether the cause is gone.
-    fn alert(&self, reason: impl Into<String>, role: Role, action: impl Into<String>) -> Next {
-        Next::Wait(self.wait(self.settings.look_every, reason).alert(role, action))
+    fn alert(
+        &self,
+        reason: impl Into<strongroom_domain::Reason>,
+        role: Role,
+        action: impl Into<String>,
+    ) -> Next {
+        Next::Wait(self.wait(self.settings.look_every, reason).alert_with(role, action))
     }
 
     fn node(&self, network: Network) -> Result<&dyn ChainNode, StepError> {
@@ -362,7 +367,7 @@ impl Transfers {
     fn tip(&self, network: Network) -> Result<BlockRef, StepError> {
         let unknown = || {
             let reason = format!("the node of {network} has not responded yet, or is behind");
-            StepError::Unavailable(reason)
+            StepError::Unavailable(reason.into())
         };
         self.nodes.last_tip(network).ok_or_else(unknown)
     }
@@ -376,11 +381,11 @@ fn undone_wait(wait: StateReason, block: &BlockRef) -> StateReason {
         wait.reason
     );
     let action = "tell the recipient; if the transfer doesn't confirm again, propose to cancel it";
-    StateReason { reason, ..wait }.alert(Role::Initiator, action)
+    StateReason { reason: reason.into(), ..wait }.alert_with(Role::Initiator, action)
 }
 
 /// Waits until a quorum decides whether a quarantined key is used again.
 fn wait_for_key(refusal: &Refusal) -> Next {
     let action = "propose to release the key, or to replace the wallet";
-    Next::Wait(StateReason::new(refusal.to_string()).alert(Role::Initiator, action))
+    Next::Wait(StateReason::new(refusal.to_string()).alert_with(Role::Initiator, action))
 }

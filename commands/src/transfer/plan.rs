@@ -165,7 +165,7 @@ impl Transfers {
         );
         let wait = self.wait(self.settings.look_every, reason);
         let cause = format!("the builds of the participants of key {}", key.plan.key);
-        Some(wait.alert(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
+        Some(wait.alert_with(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
     }
 
     /// Returns the signers of the first attempt. A multisig wallet names all of its signers, because any
@@ -190,7 +190,7 @@ impl Transfers {
                 "{threshold} of the key's {} participants must sign, {count} can be reached; waits for {}",
                 participants.len(),
                 describe_unable(participants, &self.signers.unable_signers(id))
-            ))
+            ).into())
         })
     }
 
@@ -216,7 +216,7 @@ impl Transfers {
         let (reason, role, action) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),
             // Only replacements can expire, and this is the first attempt.
-            PlanError::Expired => return Err(StepError::Failed(plan_error.to_string())),
+            PlanError::Expired => return Err(StepError::Failed(plan_error.to_string().into())),
             PlanError::TooLarge(reason) => {
                 let action = "cancel it and pay in several smaller transfers, or name the network under \
                               `gas-station` in the policy, so that small UTXOs are joined";
@@ -292,8 +292,9 @@ impl Transfers {
             Ok::<_, Refusal>(Some((path, key_address(key, active_wallet.network, path))))
         });
         let Some((path, address)) = address? else { return Ok(None) };
-        let address = address
-            .map_err(|error| StepError::Failed(format!("there is no change address: {error}")))?;
+        let address = address.map_err(|error| {
+            StepError::Failed(format!("there is no change address: {error}").into())
+        })?;
         let derived = AddressDerived { address, path, account: None };
         self.execute(Command::DeriveAddress { wallet, derived }).await.map(Some)
     }

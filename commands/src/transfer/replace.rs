@@ -73,7 +73,7 @@ impl Transfers {
             }
             OnChain::Over(next) => Ok(next),
             OnChain::NotSubmitted => {
-                Err(StepError::Failed("the log has no signed transaction".to_owned()))
+                Err(StepError::Failed("the log has no signed transaction".to_owned().into()))
             }
         }
     }
@@ -102,7 +102,7 @@ impl Transfers {
         let PendingReason { reason, action } = delay.unwrap_or_else(default_delay);
         let wait = self.wait(self.settings.look_every, reason);
         Ok(Next::Wait(match action {
-            Some(action) => wait.alert(Role::Officer, action),
+            Some(action) => wait.alert_with(Role::Officer, action),
             None => wait,
         }))
     }
@@ -187,7 +187,7 @@ impl Transfers {
         if let Some(wait) = self.too_few_admitted(&key, &participants) {
             return Ok(Next::Wait(wait));
         }
-        let too_few = || StepError::Unavailable("too few signers can be reached".to_owned());
+        let too_few = || StepError::Unavailable("too few signers can be reached".to_owned().into());
         let attempt = AttemptAuthorized {
             attempt: next_number,
             unsigned,

@@ -138,7 +138,7 @@ impl Transfers {
             Err(SignError::Wrong { reason, culprit }) => {
                 self.quarantine_key(id, attempts.current.key, reason, culprit).await
             }
-            Err(SignError::Failed(reason)) => Err(StepError::Failed(reason)),
+            Err(SignError::Failed(reason)) => Err(StepError::Failed(reason.into())),
         }
     }
 

@@ -206,14 +206,14 @@ impl Transfers {
             has_expired: attempts.returns.is_none() && self.has_expired(attempts),
         });
         match next {
-            NextAttempt::Repeat => Err(StepError::Unavailable(reason)),
-            NextAttempt::Wait(reason) => Err(StepError::Unavailable(reason)),
+            NextAttempt::Repeat => Err(StepError::Unavailable(reason.into())),
+            NextAttempt::Wait(reason) => Err(StepError::Unavailable(reason.into())),
             // Each attempt is an entry in the log, so every change of signers takes twice as many failures as
             // the one before, up to 128.
             NextAttempt::Authorize(_)
                 if are_willing && signing.failures < (1 << signing.signer_changes.min(7)) =>
             {
-                Err(StepError::Unavailable(reason))
+                Err(StepError::Unavailable(reason.into()))
             }
             NextAttempt::Authorize(signers) => {
                 signing.signer_changes = signing.signer_changes.saturating_add(1);
@@ -221,7 +221,7 @@ impl Transfers {
             }
             NextAttempt::Blocked(reason) => {
                 let action = "propose to release signers, or to change the key's participants";
-                Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
             }
             // An earlier attempt may be on the chain, which then decides.
             NextAttempt::Fail(reason)
@@ -237,7 +237,7 @@ impl Transfers {
                 } else {
                     (Role::Administrator, "find out why signers refuse this attempt")
                 };
-                Ok(Next::Wait(StateReason::new(reason).alert(role, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert_with(role, action)))
             }
             NextAttempt::Fail(reason) => self.give_up(id, attempts, reason, signing).await,
         }

@@ -31,7 +31,7 @@ impl Transfers {
     ) -> Result<Next, StepError> {
         let network = attempts.request.intent.network();
         let Some(signed) = &attempts.signed else {
-            return Err(StepError::Failed("the log has no signed transaction".to_owned()));
+            return Err(StepError::Failed("the log has no signed transaction".to_owned().into()));
         };
         let node = self.node(network)?;
         let tip = self.tip(network)?;
@@ -81,7 +81,7 @@ impl Transfers {
         let seen_height = self.tip(network)?.height;
         if node.tip().await?.height < seen_height {
             let reason = format!("the node of {network} is behind: it lacks block {seen_height}");
-            return Err(StepError::Unavailable(reason));
+            return Err(StepError::Unavailable(reason.into()));
         }
         if rejection.reason == RejectionReason::Superseded
             && let Some(alert) = self.excluded_by_others(id, attempts).await?

@@ -232,7 +232,7 @@ impl Transfers {
         let Some((required, finalized)) = depths else {
             let reason = format!("the policy has no number of confirmations for {network}");
             let action = "propose a policy with confirmations for this network";
-            let wait = StateReason::new(reason).alert(Role::Compliance, action);
+            let wait = StateReason::new(reason).alert_with(Role::Compliance, action);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
         let chain_look =
@@ -438,7 +438,7 @@ impl ChainLook<'_> {
                     if let Some(rejection) = submit(self.node, &transaction).await? {
                         let reason =
                             format!("the node rejects the CPFP child: {}", rejection.message);
-                        return Err(StepError::Failed(reason));
+                        return Err(StepError::Failed(reason.into()));
                     }
                 }
             }
@@ -446,7 +446,7 @@ impl ChainLook<'_> {
         if cpfp.is_none() && is_pending {
             return Ok(None);
         }
-        let failed = |reason: &dyn ToString| StepError::Failed(reason.to_string());
+        let failed = |reason: &dyn ToString| StepError::Failed(reason.to_string().into());
         let mut fee = payment.cost();
         if let Some(cpfp) = &cpfp {
             let sum = fee.checked_add(cpfp.cost());

@@ -282,9 +282,9 @@ fn context(key: &str) -> String {
 impl From<StateError> for StepError {
     fn from(error: StateError) -> Self {
         match error {
-            StateError::Open(_) | StateError::KeyValues(_) => Self::Unavailable(error.to_string()),
+            StateError::Open(_) | StateError::KeyValues(_) => Self::unavailable(error),
             StateError::Seal(_) | StateError::Corrupt { .. } | StateError::StartedSecond { .. } => {
-                Self::Failed(error.to_string())
+                Self::failed(error)
             }
         }
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Digest, Timestamp, governance::Role};
+use strongroom_domain::{Digest, Reason, Timestamp, governance::Role, reason::ReasonRenderer};
 use strongroom_service::state::ServerState;
 use strongroom_worker::{
     self as worker, Job, Next, OpenAlert, StateReason, StepError, WorkerHandle,
@@ -33,13 +33,65 @@ pub struct Alert {
     pub job: String,
     /// The item of the job that waits, or the service that several items wait for.
     pub subject: String,
-    pub reason: String,
+    /// Render it with [`Self::summary`] and [`Self::action`], which also work after a restart.
+    pub reason: Reason,
     pub since: Timestamp,
-    pub action: String,
-    /// The role of users who can do this.
+    /// The role of users who can take the action.
     pub role: Role,
     /// The number of items that wait.
     pub items: usize,
+    /// Set once the alert is stored, because a job's reason loses its wording when it is serialized.
+    text: Option<StoredText>,
+}
+
+/// An alert's reason as it was last rendered.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StoredText {
+    summary: String,
+    action: Option<String>,
+    /// Tells alerts about the same subject apart. See [`Reason::next_step_template`].
+    action_template: Option<String>,
+}
+
+impl Alert {
+    /// Creates an alert about a single item.
+    pub fn new(job: &str, subject: &str, reason: Reason, since: Timestamp, role: Role) -> Self {
+        let (job, subject) = (job.to_owned(), subject.to_owned());
+        Self { job, subject, reason, since, role, items: 1, text: None }
+    }
+
+    /// Returns what is wrong.
+    pub fn summary(&self, renderer: &ReasonRenderer<'_>) -> String {
+        self.text
+            .as_ref()
+            .map_or_else(|| renderer.summary(&self.reason), |text| text.summary.clone())
+    }
+
+    /// Returns what a human should do.
+    pub fn action(&self, renderer: &ReasonRenderer<'_>) -> String {
+        let action = self
+            .text
+            .as_ref()
+            .map_or_else(|| renderer.next_step(&self.reason), |text| text.action.clone());
+        action.unwrap_or_else(|| "Fix the cause".to_owned())
+    }
+
+    /// Renders the reason for storage, unless the alert was read from there.
+    fn render(&mut self, renderer: ReasonRenderer<'_>) {
+        self.text.get_or_insert_with(|| StoredText {
+            summary: renderer.summary(&self.reason),
+            action: renderer.next_step(&self.reason),
+            action_template: self.reason.next_step_template().map(str::to_owned),
+        });
+    }
+
+    /// Whether this stored alert calls for the same kind of action as `reason`.
+    fn has_action_of(&self, reason: &Reason) -> bool {
+        self.text
+            .as_ref()
+            .is_some_and(|text| text.action_template.as_deref() == reason.next_step_template())
+    }
 }
 
 /// By [`Alert::job`] and [`Alert::subject`].
@@ -83,7 +135,8 @@ impl AlertBoard {
 
     /// Opens an alert for which no job can wait, because the program must end. If it ends like this after each restart,
     /// webhooks hear of it once. The alert closes when the program runs again.
-    pub async fn raise(&self, alert: Alert) -> Result<(), StepError> {
+    pub async fn raise(&self, mut alert: Alert) -> Result<(), StepError> {
+        self.0.worker.with_renderer(|renderer| alert.render(renderer));
         let mut alerts = self.stored().clone();
         let (key, new_alert) = with_key(alert);
         let open_alert = alerts.entry(key).or_insert(new_alert).clone();
@@ -97,14 +150,15 @@ impl AlertBoard {
         let mut current = Alerts::new();
         for ((job, subject), open_alert) in self.0.worker.alerts() {
             let OpenAlert { reason, since: waiting_since, alert, items } = open_alert;
-            let worker::Alert { action, role, .. } = alert;
             let key = (job.to_owned(), subject.clone());
             // After a restart, the worker knows only since when the item has waited again, so the earlier time counts.
             // But if users must do something else now, it is another alert.
-            let same_alert = stored.get(&key).filter(|earlier| earlier.action == action);
+            let same_alert = stored.get(&key).filter(|earlier| earlier.has_action_of(&reason));
             let since = same_alert.map_or(waiting_since, |same| same.since.min(waiting_since));
-            let job = job.to_owned();
-            current.insert(key, Alert { job, subject, reason, since, action, role, items });
+            current.insert(
+                key,
+                Alert { items, ..Alert::new(job, &subject, reason, since, alert.role) },
+            );
         }
         if self.0.started.elapsed() < RESTART_GRACE {
             let mut inherited = self.0.inherited.lock().unwrap_or_else(PoisonError::into_inner);
@@ -170,7 +224,10 @@ impl Job for AlertBoard {
     async fn step(&self, _: &&'static str, announced: &mut Alerts) -> Result<Next, StepError> {
         // This statement releases the lock at its end, because `current` takes it again.
         let stored = self.stored().clone();
-        let current = self.current();
+        let mut current = self.current();
+        for alert in current.values_mut() {
+            self.0.worker.with_renderer(|renderer| alert.render(renderer));
+        }
         for alert in difference(&stored, &current) {
             self.announce("closed", self.0.worker.now(), alert)?;
         }
@@ -182,7 +239,7 @@ impl Job for AlertBoard {
         }
         *announced = current;
         let next_step = worker::after(self.0.worker.now(), INTERVAL);
-        Ok(Next::Wait(StateReason::new("the next comparison").until(next_step)))
+        Ok(Next::Wait(StateReason::new(worker::reasons::awaiting_next_run()).until(next_step)))
     }
 }
 
@@ -199,6 +256,12 @@ mod tests {
 
     use super::*;
     use crate::{Endpoint, Outbox, WebhookConfig, tests::EmptyLog};
+
+    mod reasons {
+        strongroom_domain::define_reasons! {
+            blocked(freezes: u8) = "the wallet is frozen", next "Lift {freezes} freezes";
+        }
+    }
 
     async fn open_state(directory: &std::path::Path) -> ServerState {
         let sealer = Sealer::create(&directory.join("keys"), &Secret::new(b"passphrase".to_vec()));
@@ -223,9 +286,7 @@ mod tests {
             if !self.0.load(Ordering::Relaxed) {
                 return Ok(Next::Done);
             }
-            Ok(Next::Wait(
-                StateReason::new("a frozen wallet").alert(Role::Officer, "lift the freeze"),
-            ))
+            Ok(Next::Wait(StateReason::new(reasons::blocked(2)).alert(Role::Officer)))
         }
     }
 
@@ -256,11 +317,15 @@ mod tests {
         until("open", || !board.list().is_empty()).await;
         board.step(&"webhooks", &mut Alerts::new()).await.unwrap();
         let alert = board.list().remove(0);
-        assert_eq!((alert.reason.as_str(), alert.role), ("a frozen wallet", Role::Officer));
+        assert_eq!((&alert.reason, alert.role), (&reasons::blocked(2), Role::Officer));
         let stored = state.get::<serde_json::Value>(STATE_KEY).await.unwrap().unwrap().value;
         let expected = serde_json::json!([{
-            "job": "blocked", "subject": "7", "reason": "a frozen wallet", "since": alert.since,
-            "action": "lift the freeze", "role": "officer", "items": 1,
+            "job": "blocked", "subject": "7", "since": alert.since, "role": "officer", "items": 1,
+            "reason": { "code": "blocked", "params": { "freezes": { "number": 2 } } },
+            "text": {
+                "summary": "the wallet is frozen", "action": "Lift 2 freezes",
+                "action_template": "Lift {freezes} freezes",
+            },
         }]);
         assert_eq!(stored, expected);
 
@@ -268,7 +333,11 @@ mod tests {
         worker.stop().await;
         let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
-        assert_eq!(board.list(), std::slice::from_ref(&alert));
+        let [restored] = <[Alert; 1]>::try_from(board.list()).unwrap();
+        assert_eq!(Alert { text: None, ..restored.clone() }, alert);
+        let renderer = ReasonRenderer::default();
+        assert_eq!(restored.summary(&renderer), alert.summary(&renderer));
+        assert_eq!(restored.action(&renderer), alert.action(&renderer));
         until("open again", || !worker.handle().alerts().is_empty()).await;
         assert_eq!(board.list(), std::slice::from_ref(&alert));
 
@@ -282,7 +351,7 @@ mod tests {
         worker.stop().await;
         let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
-        assert_eq!(board.list(), [alert]);
+        assert_eq!(board.list(), [restored]);
         tokio::time::pause();
         tokio::time::advance(RESTART_GRACE).await;
         assert!(board.list().is_empty());

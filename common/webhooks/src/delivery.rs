@@ -17,7 +17,7 @@ use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
 use strongroom_worker::{Job, Next, StateReason, StepError, WorkerHandle, after};
 
-use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
+use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks, reasons};
 
 /// The longest pause between two attempts.
 const MAX_PAUSE: Duration = Duration::from_hours(6);
@@ -94,7 +94,7 @@ impl Job for Deliveries {
         let started = self.worker.now();
         // Another server may have sent this message already. The outbox's job finds that out when it starts.
         if !self.webhooks.ready().contains(&queue.webhook) {
-            let wait = StateReason::new("the position up to which other servers have delivered");
+            let wait = StateReason::new(reasons::awaiting_delivery_position());
             return Ok(Next::Wait(wait.until(after(started, Duration::from_secs(1)))));
         }
         if message.next_at > started.micros() {
@@ -117,7 +117,7 @@ impl Job for Deliveries {
             }
             record(outbox, &endpoint.config, &message, response, now)
         });
-        recording.await.map_err(|error| StepError::Failed(error.to_string()))??;
+        recording.await.map_err(StepError::failed)??;
         Ok(Next::Continue)
     }
 }
@@ -145,14 +145,14 @@ fn record(
 
 fn retry(queue: &Queue, message: &Message) -> StateReason {
     let last = message.last.as_deref().unwrap_or("no response");
-    let wait = StateReason::new(format!("the next attempt, because the last one failed: {last}"));
+    let wait =
+        StateReason::new(reasons::webhook_delivery_failed(&queue.webhook).with_diagnostic(last));
     let wait = wait.until(Timestamp::from_micros(message.next_at));
     if message.attempts < ALERT_AFTER {
         return wait;
     }
-    let action = format!("find out why the webhook {} rejects messages", queue.webhook);
     // Webhooks are told of alerts. With an alert for each message, each would lead to another one.
-    wait.alert(Role::Administrator, action).shared(&queue.webhook)
+    wait.alert(Role::Administrator).shared(&queue.webhook)
 }
 
 struct FailedAttempt {

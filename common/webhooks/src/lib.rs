@@ -8,6 +8,7 @@ mod delivery;
 mod endpoint;
 mod message;
 mod outbox;
+pub mod reasons;
 mod secret;
 
 pub use delivery::Queue;

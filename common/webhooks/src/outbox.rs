@@ -140,8 +140,8 @@ pub enum OutboxError {
 impl From<OutboxError> for StepError {
     fn from(error: OutboxError) -> Self {
         match error {
-            OutboxError::Database(_) => Self::Unavailable(error.to_string()),
-            OutboxError::Corrupt(_) => Self::Failed(error.to_string()),
+            OutboxError::Database(_) => Self::unavailable(error),
+            OutboxError::Corrupt(_) => Self::failed(error),
         }
     }
 }

@@ -74,7 +74,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use strongroom_domain::{Network, Refusal, Stream, Timestamp, governance::Role};
+use strongroom_domain::{
+    Network, Reason, Refusal, Stream, Timestamp, governance::Role, reason::ReasonRenderer,
+};
 use strongroom_rpc::NodeError;
 use strongroom_store::ReadError;
 use tokio::{
@@ -83,6 +85,7 @@ use tokio::{
     time::{Instant, interval, sleep, sleep_until, timeout},
 };
 
+pub mod reasons;
 #[cfg(test)]
 mod tests;
 
@@ -95,6 +98,10 @@ pub trait Log: Send + Sync + 'static {
     /// Calls `wake` with the streams of the events that are new from now on, in any order. The future ends only if
     /// the log is corrupt or has stopped, and returns the reason.
     fn follow(&self, wake: Wake) -> BoxFuture<'static, String>;
+    /// Calls `render` with a renderer that knows as many names and token decimals as this log does.
+    fn with_renderer(&self, render: &mut dyn FnMut(ReasonRenderer<'_>)) {
+        render(ReasonRenderer::default());
+    }
 }
 
 pub type Wake = Box<dyn Fn(Stream) + Send + Sync>;
@@ -159,7 +166,9 @@ pub enum Next {
 /// What an item waits for. The API returns `reason` in the field `state_reason`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateReason {
-    pub reason: String,
+    /// A complete clause, such as "waiting for block 7". If there is an alert, its next step is the
+    /// alert's action.
+    pub reason: Reason,
     /// When to run the next step if nothing wakes the item earlier. `None` means in a minute.
     pub until: Option<Timestamp>,
     /// Set if only a human can end the wait.
@@ -170,10 +179,12 @@ pub struct StateReason {
     pub height: Option<u64>,
 }
 
-/// What a human has to do, and who can do it.
+/// Who has to take the next step of a wait's reason.
+///
+/// An alert stays the same one, with the same start time, while its reason's
+/// [`next_step_template`](Reason::next_step_template) does. The code and parameters may change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Alert {
-    pub action: String,
     pub role: Role,
     /// What several items wait for. They share the alert.
     pub shared: Option<String>,
@@ -183,21 +194,33 @@ pub struct Alert {
 pub enum StepError {
     /// The log, a node, a signer or another service doesn't respond. The step is retried without
     /// limit.
-    #[error("unavailable: {0}")]
-    Unavailable(String),
+    #[error("{0}")]
+    Unavailable(Reason),
     /// Any other error. After [`MAX_FAILURES`] in a row, the item is set aside with an alert. Other
     /// items continue.
     #[error("{0}")]
-    Failed(String),
+    Failed(Reason),
     /// The log is corrupt or can't be written, so the process must end.
     #[error("corrupt: {0}")]
     Corrupt(String),
 }
 
+impl StepError {
+    /// Returns [`Self::Unavailable`] for a plain I/O error, which becomes the diagnostic.
+    pub fn unavailable(error: impl Display) -> Self {
+        Self::Unavailable(reasons::service_unavailable().with_diagnostic(error))
+    }
+
+    /// Returns [`Self::Failed`] for an error without a reason code, which becomes the diagnostic.
+    pub fn failed(error: impl Display) -> Self {
+        Self::Failed(reasons::step_failed().with_diagnostic(error))
+    }
+}
+
 /// The current wait of an item.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Waiting {
-    pub reason: String,
+    pub reason: Reason,
     pub since: Timestamp,
     pub alert: Option<Alert>,
     /// If it waits for a block: at which height.
@@ -208,10 +231,20 @@ pub struct Waiting {
     unavailable: Option<String>,
 }
 
+impl Waiting {
+    /// Whether this continues the `earlier` wait, perhaps with other details.
+    fn continues(&self, earlier: &Self) -> bool {
+        self.alert == earlier.alert
+            && self.unavailable == earlier.unavailable
+            && (self.alert.is_none()
+                || self.reason.next_step_template() == earlier.reason.next_step_template())
+    }
+}
+
 /// An alert is open as long as an item waits for it. No code opens or closes alerts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OpenAlert {
-    pub reason: String,
+    pub reason: Reason,
     pub since: Timestamp,
     pub alert: Alert,
     pub items: usize,
@@ -334,6 +367,11 @@ impl WorkerHandle {
         self.0.log.now()
     }
 
+    /// See [`Log::with_renderer`]. Don't call it while reading the log's state.
+    pub fn with_renderer(&self, mut render: impl FnMut(ReasonRenderer<'_>)) {
+        self.0.log.with_renderer(&mut render);
+    }
+
     pub fn waiting(&self, job: &'static str, item: impl Display) -> Option<Waiting> {
         self.0.waiting().get(&(job, item.to_string())).cloned()
     }
@@ -348,11 +386,11 @@ impl WorkerHandle {
         let mut alerts: BTreeMap<_, OpenAlert> = BTreeMap::new();
         for ((job, item), waiting) in self.all_waiting() {
             let Waiting { reason, since, alert, unavailable, .. } = waiting;
-            let (item_or_cause, alert) = match (alert, unavailable) {
-                (Some(alert), _) => (alert.shared.clone().unwrap_or(item), alert),
+            let (item_or_cause, alert, reason) = match (alert, unavailable) {
+                (Some(alert), _) => (alert.shared.clone().unwrap_or(item), alert, reason),
                 (None, Some(dependency)) if between(since, now) >= UNAVAILABLE_ALERT_AFTER => {
-                    let action = "restore the service that doesn't respond".to_owned();
-                    (dependency, Alert { action, role: Role::Administrator, shared: None })
+                    let alert = Alert { role: Role::Administrator, shared: None };
+                    (dependency, alert, reasons::prolonged_outage(reason))
                 }
                 (None, _) => continue,
             };
@@ -387,7 +425,8 @@ impl WorkerHandle {
 }
 
 impl StateReason {
-    pub fn new(reason: impl Into<String>) -> Self {
+    // Transitional: will take a plain `Reason`.
+    pub fn new(reason: impl Into<Reason>) -> Self {
         Self {
             reason: reason.into(),
             until: None,
@@ -407,10 +446,17 @@ impl StateReason {
         Self { height: Some(height), ..self }
     }
 
-    /// Raises an alert, because only a human with this role can end the wait.
+    /// Raises an alert, because only a human with this role can end the wait. The reason must have a
+    /// next step, which becomes the alert's action.
     #[must_use]
-    pub fn alert(self, role: Role, action: impl Into<String>) -> Self {
-        Self { alert: Some(Alert { action: action.into(), role, shared: None }), ..self }
+    pub fn alert(self, role: Role) -> Self {
+        Self { alert: Some(Alert { role, shared: None }), ..self }
+    }
+
+    // Transitional
+    #[must_use]
+    pub fn alert_with(self, role: Role, action: impl Into<String>) -> Self {
+        Self { reason: reasons::unconverted_alert(self.reason, action.into()), ..self }.alert(role)
     }
 
     /// Raises the alert only if the item waits for this long, because the wait usually ends by itself.
@@ -524,8 +570,8 @@ async fn run_step<J: Job>(
     let step = AssertUnwindSafe(Box::pin(job.step(&item, &mut memory))).catch_unwind();
     let interrupted = match timeout(J::STEP_TIMEOUT, step).await {
         Ok(Ok(result)) => return FinishedStep { item, memory, result },
-        Ok(Err(_panic)) => StepError::Failed("a step panicked, which is a bug".to_owned()),
-        Err(_elapsed) => StepError::Unavailable(format!("timed out after {:?}", J::STEP_TIMEOUT)),
+        Ok(Err(_panic)) => StepError::Failed(reasons::step_panicked()),
+        Err(_elapsed) => StepError::Unavailable(reasons::step_timed_out(J::STEP_TIMEOUT)),
     };
     // An interrupted command may still be on its way to the log. The next step must not build on it before it
     // is there, as after a crash.
@@ -677,11 +723,8 @@ impl<J: Job> Schedule<J> {
                 (retry, Some(StateReason::new(reason)))
             }
             Err(StepError::Failed(reason)) => {
-                let action = "fix the cause; the step is retried every 10 minutes";
-                (
-                    SET_ASIDE_INTERVAL,
-                    Some(StateReason::new(reason).alert(Role::Administrator, action)),
-                )
+                let reason = reasons::repeated_failure(reason, SET_ASIDE_INTERVAL);
+                (SET_ASIDE_INTERVAL, Some(StateReason::new(reason).alert(Role::Administrator)))
             }
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
         };
@@ -702,22 +745,24 @@ impl Shared {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps `since` if only the text of the reason has changed.
+    /// Keeps `since` if only the details of the reason have changed.
     fn set_waiting(&self, job: &'static str, item: String, waiting: Option<Waiting>) {
         let mut waits = self.waiting();
         let before = waits.remove(&(job, item.clone()));
         let Some(mut waiting) = waiting else { return };
-        let Waiting { reason, alert, unavailable, .. } = &waiting;
-        let is_new = before.as_ref().is_none_or(|before| before.reason != *reason);
-        let same =
-            before.filter(|before| before.alert == *alert && before.unavailable == *unavailable);
-        match alert {
-            Some(Alert { action, .. }) if same.is_none() => {
-                tracing::error!(job, item, reason, action, "ALERT");
-            }
-            _ if is_new && waiting.is_error => tracing::warn!(job, item, reason, "a step failed"),
-            _ if is_new => tracing::debug!(job, item, reason, "waiting"),
-            _ => {}
+        let reason = &waiting.reason;
+        let is_new = before.as_ref().is_none_or(|before| {
+            before.reason != *reason || before.reason.diagnostic() != reason.diagnostic()
+        });
+        let same = before.filter(|before| waiting.continues(before));
+        let (code, renderer) = (reason.code(), ReasonRenderer::default());
+        if waiting.alert.is_some() && same.is_none() {
+            let (reason, action) = (renderer.summary(reason), renderer.next_step(reason));
+            tracing::error!(job, item, code, reason, action, "ALERT");
+        } else if is_new && waiting.is_error {
+            tracing::warn!(job, item, code, reason = renderer.message(reason), "a step failed");
+        } else if is_new {
+            tracing::debug!(job, item, code, reason = renderer.message(reason), "waiting");
         }
         waiting.since = same.map_or(waiting.since, |before| before.since);
         waits.insert((job, item), waiting);
@@ -766,21 +811,21 @@ fn between(from: Timestamp, to: Timestamp) -> Duration {
 
 impl From<Refusal> for StepError {
     fn from(refusal: Refusal) -> Self {
-        Self::Failed(refusal.to_string())
+        Self::Failed(refusal.reason)
     }
 }
 
 /// No family serves the network, which is a bug.
 impl From<strongroom_chains::TransactionError> for StepError {
     fn from(error: strongroom_chains::TransactionError) -> Self {
-        Self::Failed(error.to_string())
+        Self::failed(error)
     }
 }
 
 impl From<ReadError> for StepError {
     fn from(error: ReadError) -> Self {
         match error {
-            ReadError::Unavailable { .. } => Self::Unavailable(error.to_string()),
+            ReadError::Unavailable { .. } => Self::unavailable(error),
             ReadError::Corrupt { .. } | ReadError::Chain(_) | ReadError::Closed => {
                 Self::Corrupt(error.to_string())
             }
@@ -790,10 +835,7 @@ impl From<ReadError> for StepError {
 
 impl From<NodeError> for StepError {
     fn from(error: NodeError) -> Self {
-        if error.is_unavailable() {
-            Self::Unavailable(error.to_string())
-        } else {
-            Self::Failed(error.to_string())
-        }
+        let reason = reasons::node_request_failed().with_diagnostic(&error);
+        if error.is_unavailable() { Self::Unavailable(reason) } else { Self::Failed(reason) }
     }
 }

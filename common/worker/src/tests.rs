@@ -4,6 +4,15 @@
 use super::*;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+mod waits {
+    strongroom_domain::define_reasons! {
+        signer() = "waiting for a signer";
+        time_lock() = "waiting for a time lock";
+        observers(count: u32) = "waiting for observers", next "Start {count} observers";
+        frozen() = "the wallet is frozen", next "Lift the freeze";
+    }
+}
+
 thread_local!(static START: Instant = Instant::now());
 
 fn clock() -> Timestamp {
@@ -73,7 +82,7 @@ fn start(
 }
 
 fn unavailable() -> Result<Next, StepError> {
-    Err(StepError::Unavailable("no response".to_owned()))
+    Err(StepError::unavailable("no response"))
 }
 
 /// It raises one alert.
@@ -87,7 +96,9 @@ async fn an_unavailable_service_is_retried_without_limit() {
     // One for each dependency, which five items share.
     assert_eq!(alerts.len(), 2, "{alerts:?}");
     assert_eq!(alerts[&("scripted", "odd".to_owned())].items, 5);
-    assert_eq!(alerts[&("scripted", "odd".to_owned())].reason, "no response");
+    let reason = &alerts[&("scripted", "odd".to_owned())].reason;
+    assert_eq!(*reason, reasons::prolonged_outage(reasons::service_unavailable()));
+    assert_eq!(reason.diagnostic(), Some("no response"));
     let before = steps.load(Ordering::Relaxed);
     sleep(Duration::from_hours(1)).await;
     // Each of the ten items is retried every 10 seconds.
@@ -108,14 +119,18 @@ async fn an_item_that_always_fails_is_set_aside() {
     assert_eq!(steps.load(Ordering::Relaxed), 9 * 100 + MAX_FAILURES);
     let handle = worker.handle();
     let waiting = handle.waiting("scripted", 3).unwrap();
-    assert!(waiting.alert.is_some() && waiting.reason.contains("bug"), "{waiting:?}");
+    assert!(waiting.alert.is_some());
+    assert_eq!(
+        waiting.reason,
+        reasons::repeated_failure(reasons::step_panicked(), SET_ASIDE_INTERVAL)
+    );
     assert_eq!((handle.all_waiting().len(), handle.alerts().len()), (1, 1));
     assert_eq!(handle.steps()[&("scripted", "failed")], u64::from(MAX_FAILURES));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_item_is_woken_at_most_ten_times_a_second() {
-    let (worker, steps) = start(1, |_, _| Ok(Next::Wait(StateReason::new("a signer"))));
+    let (worker, steps) = start(1, |_, _| Ok(Next::Wait(StateReason::new(waits::signer()))));
     sleep(Duration::from_secs(1)).await;
     assert_eq!(steps.load(Ordering::Relaxed), 1);
     for _ in 0..1000 {
@@ -124,16 +139,16 @@ async fn a_waiting_item_is_woken_at_most_ten_times_a_second() {
     }
     let steps = steps.load(Ordering::Relaxed);
     assert!((10..=12).contains(&steps), "{steps}");
-    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, "a signer");
+    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, waits::signer());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_when_its_time_comes() {
     let wait = |_, step| match step {
         1 => Ok(Next::Wait(
-            StateReason::new("a time lock").until(Timestamp::from_micros(150_000_000)),
+            StateReason::new(waits::time_lock()).until(Timestamp::from_micros(150_000_000)),
         )),
-        _ => Ok(Next::Wait(StateReason::new("nothing"))),
+        _ => Ok(Next::Wait(StateReason::new(waits::signer()))),
     };
     let (_worker, steps) = start(1, wait);
     sleep(Duration::from_secs(149)).await;
@@ -144,14 +159,14 @@ async fn a_wait_ends_when_its_time_comes() {
 
 /// A wait whose alert opens after an hour.
 fn delayed_wait() -> StateReason {
-    StateReason::new("observers").alert(Role::Compliance, "look").delayed(Duration::from_hours(1))
+    StateReason::new(waits::observers(2)).alert(Role::Compliance).delayed(Duration::from_hours(1))
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_alert_opens_only_after_its_delay() {
     let (worker, _) = start(1, |_, _| Ok(Next::Wait(delayed_wait())));
     sleep(Duration::from_mins(58)).await;
-    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, "observers");
+    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, waits::observers(2));
     assert!(worker.handle().alerts().is_empty());
     sleep(Duration::from_mins(4)).await;
     assert_eq!(worker.handle().alerts().len(), 1);
@@ -161,7 +176,7 @@ async fn a_delayed_alert_opens_only_after_its_delay() {
 async fn another_wait_starts_the_delay_of_an_alert_again() {
     // A waiting item has a step each minute, so the other wait comes after half an hour.
     let interrupted = |_, step| match step {
-        31 => Ok(Next::Wait(StateReason::new("a signer"))),
+        31 => Ok(Next::Wait(StateReason::new(waits::signer()))),
         _ => Ok(Next::Wait(delayed_wait())),
     };
     let (worker, _) = start(1, interrupted);
@@ -169,6 +184,22 @@ async fn another_wait_starts_the_delay_of_an_alert_again() {
     assert!(worker.handle().alerts().is_empty());
     sleep(Duration::from_mins(25)).await;
     assert_eq!(worker.handle().alerts().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_reopens_for_another_action_but_not_for_other_parameters() {
+    let (worker, _) = start(1, |_, step| {
+        let reason = if step < 10 { waits::observers(step) } else { waits::frozen() };
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Officer)))
+    });
+    let alert = || worker.handle().alerts().pop_first().unwrap().1;
+    sleep(Duration::from_secs(1)).await;
+    let first = alert();
+    sleep(Duration::from_mins(5)).await;
+    assert_ne!(alert().reason, first.reason);
+    assert_eq!(alert().since, first.since);
+    sleep(Duration::from_mins(10)).await;
+    assert!(alert().since > first.since);
 }
 
 /// A step of an even item never returns.
@@ -208,7 +239,11 @@ async fn a_hanging_service_does_not_delay_the_items_of_others() {
     sleep(Duration::from_secs(31)).await;
     let waiting = worker.handle().all_waiting();
     assert_eq!(waiting.len(), 4, "the first four have timed out");
-    assert!(waiting.values().all(|waiting| waiting.reason.contains("timed out")));
+    assert!(
+        waiting
+            .values()
+            .all(|waiting| waiting.reason == reasons::step_timed_out(Hanging::STEP_TIMEOUT))
+    );
     worker.stop().await;
 }
 

@@ -155,6 +155,13 @@ impl Reason {
         self.0.diagnostic.as_deref().or_else(|| self.cause()?.diagnostic())
     }
 
+    /// Returns the wording of the [next step](ReasonRenderer::next_step), without its parameters
+    /// filled in. Reasons for which it is equal call for the same kind of action.
+    pub fn next_step_template(&self) -> Option<&'static str> {
+        let own = self.template().and_then(|template| template.next_step);
+        own.or_else(|| self.cause()?.next_step_template())
+    }
+
     /// Whether a command may carry this reason: at most 2 KiB, nested at most eight deep.
     pub fn fits_in_log(&self) -> bool {
         self.depth() <= MAX_DEPTH

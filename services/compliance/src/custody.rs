@@ -64,12 +64,12 @@ impl CustodyClient {
         {
             let reason =
                 "its transaction is signed already, or it is over: it can no longer be stopped";
-            return Err(StepError::Failed(reason.to_owned()));
+            return Err(StepError::Failed(reason.to_owned().into()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {
             let reason = "the policy requires no check of it that officers haven't cleared. Only a freeze \
                            stops it, which all users can see";
-            return Err(StepError::Failed(reason.to_owned()));
+            return Err(StepError::Failed(reason.to_owned().into()));
         };
         // From now on, `apply_reviews` lets the check wait for officers instead of clearing the payment.
         self.reviews.add(&about, &check)?;

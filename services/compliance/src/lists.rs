@@ -89,7 +89,7 @@ impl Job for Lists {
         let Some(source) = Source::for_list(&list.to_string()) else {
             let wait = StateReason::new(format!("this version can't read the list {list}"));
             let action = "take it out of the policy, or use a version that knows it";
-            return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
+            return Ok(Next::Wait(wait.alert_with(Role::Administrator, action)));
         };
         let now = self.custody.now();
         let alert_after_s = rules.max_age_s / 2;
@@ -124,7 +124,7 @@ impl Job for Lists {
         // Once it is too old, nothing is paid any more.
         let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alert_after_s));
         let action = format!("import a file: `strongroom-compliance lists import {list} FILE`");
-        Ok(Next::Wait(if is_old { wait.alert(Role::Compliance, action) } else { wait }))
+        Ok(Next::Wait(if is_old { wait.alert_with(Role::Compliance, action) } else { wait }))
     }
 }
 
@@ -145,7 +145,7 @@ impl Lists {
         let directory = self.directory.clone();
         // A large file takes seconds, so another thread reads it.
         let reading = tokio::task::spawn_blocking(move || read_newest_file(&directory, source));
-        let read = reading.await.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let read = reading.await.map_err(StepError::unavailable)?;
         let (file, file_addresses) = match read {
             Ok(read) => read,
             Err(error) => return Ok(Err(error.to_string())),

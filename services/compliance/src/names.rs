@@ -253,7 +253,7 @@ fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> StateReason
     let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
     let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
                   it is a false positive";
-    StateReason::new(reason).alert(Role::Compliance, action)
+    StateReason::new(reason).alert_with(Role::Compliance, action)
 }
 
 impl NameWatch {

@@ -174,7 +174,7 @@ impl PersonalDataJob {
         Ok(Next::Wait(if is_due {
             let action = "restore a backup of personal data as a test: `strongroom-compliance data \
                           check-backup`. Older ones become unreadable after 30 days";
-            wait.alert(Role::Compliance, action)
+            wait.alert_with(Role::Compliance, action)
         } else {
             wait
         }))
@@ -314,7 +314,7 @@ impl PersonalDataJob {
         let requests = self.store.tray(ERASURE_REQUESTS);
         let Some(subject) = requests.items::<SubjectId>()?.pop() else { return Ok(Next::Done) };
         let law = Label::try_from(requests.get(subject)?.unwrap_or_default());
-        let law = law.map_err(|error| StepError::Failed(error.to_string()))?;
+        let law = law.map_err(StepError::failed)?;
         if let Some(client) = self.store.run(move |store| store.private.client_of(subject)).await? {
             self.erase(subject, &[Purpose::Contact].into(), ErasureReason::Requested).await?;
             let until = self

@@ -183,7 +183,7 @@ impl CustodyConnection {
     /// Returns the log's id, and who signs when. The signature is still missing.
     pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
         let log = self.read(|state| state.governance.in_force().map(|governance| governance.log));
-        let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string()))?;
+        let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string().into()))?;
         let service_account = self.0.service_account;
         let at = self.now();
         Ok((log, ServiceAccountSignature { service_account, at, signature: Bytes::default() }))
@@ -195,7 +195,7 @@ impl CustodyConnection {
         unsigned: &ServiceAccountSignature,
         text: &str,
     ) -> Result<ServiceAccountSignature, StepError> {
-        let signature = (self.0.sign)(text).map_err(StepError::Unavailable)?;
+        let signature = (self.0.sign)(text).map_err(StepError::unavailable)?;
         Ok(ServiceAccountSignature { signature, ..*unsigned })
     }
 
@@ -214,8 +214,8 @@ impl CustodyConnection {
         let before = self.read(|state| state.head.position.get());
         let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
         let response = response.map_err(|error| match error {
-            AskError::Unavailable(reason) => StepError::Unavailable(reason),
-            AskError::Refused(reason) => StepError::Failed(reason),
+            AskError::Unavailable(reason) => StepError::Unavailable(reason.into()),
+            AskError::Refused(reason) => StepError::Failed(reason.into()),
         })?;
         // There is no position if the log has this already. That counts as an error below, so that the job pauses.
         let position = response.get("position").and_then(Value::as_u64).unwrap_or_default();
@@ -223,7 +223,7 @@ impl CustodyConnection {
         // Otherwise a server that hides entries would let jobs repeat their steps without a pause.
         if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {
             let reason = "the custody server doesn't show the entry that it should have added";
-            return Err(StepError::Unavailable(reason.to_owned()));
+            return Err(StepError::Unavailable(reason.to_owned().into()));
         }
         Ok(response)
     }

@@ -172,16 +172,12 @@ impl<'a> LogWatch<'a> {
     /// the reason anyway.
     async fn raise_last_alert(&self, reason: String) {
         let Some(sealer) = &self.sealer else { return };
-        let alert = Alert {
-            job: "log".to_owned(),
-            subject: "the log is wrong, or can't be copied".to_owned(),
-            reason,
-            since: clock::now(),
-            action: "read why the program has ended. If the log is wrong, stop the signers"
-                .to_owned(),
-            role: Role::Officer,
-            items: 1,
-        };
+        let action = "read why the program has ended. If the log is wrong, stop the signers";
+        // Transitional
+        let reason =
+            strongroom_worker::reasons::unconverted_alert(reason.into(), action.to_owned());
+        let subject = "the log is wrong, or can't be copied";
+        let alert = Alert::new("log", subject, reason, clock::now(), Role::Officer);
         match timeout(LAST_ALERT_TIMEOUT, self.deliver(sealer, alert)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::error!(%error, "the last alert can't be sent"),

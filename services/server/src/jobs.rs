@@ -215,7 +215,7 @@ pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
         let kind = format!("{kind}.{}", reminder.milestone.name());
         let announcement = Announcement { id: reminder.id(), kind, at: reminder.at, transfer, ids };
         let sent = webhooks.announce(&announcement);
-        sent.map_err(|error| StepError::Unavailable(error.to_string()))
+        sent.map_err(StepError::unavailable)
     })
 }
 

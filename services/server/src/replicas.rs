@@ -26,6 +26,6 @@ impl Job for Replicas {
         }
         let reason = "the database's synchronous_standby_names is empty, so a failover can lose confirmed requests";
         let action = "name the replicas there; with Patroni, set synchronous_mode and synchronous_mode_strict";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
     }
 }

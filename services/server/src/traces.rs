@@ -134,9 +134,9 @@ impl Traces {
     /// Returns a span for the whole transfer, one for each entry, and one for each request to sign.
     async fn spans(&self, end: TransferEnd) -> Result<Vec<Value>, StepError> {
         let caught_up = self.projections.wait_for(end.position, Instant::now() + TIMEOUT).await;
-        caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
+        caught_up.map_err(StepError::unavailable)?;
         let entries = self.projections.read(move |view| end.entries(view)).await;
-        let entries = entries.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let entries = entries.map_err(StepError::unavailable)?;
         let Some((first, last)) = entries.first().zip(entries.last()) else {
             return Ok(Vec::new());
         };
@@ -179,7 +179,7 @@ impl Traces {
         let resource = json!({ "attributes": [attribute("service.name", "strongroom")] });
         let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": spans }] }] });
         let response = self.http.post(self.url.clone()).json(&body).send().await;
-        let response = response.map_err(http_client::error_text).map_err(StepError::Unavailable)?;
+        let response = response.map_err(http_client::error_text).map_err(StepError::unavailable)?;
         match response.status() {
             status if status.is_success() => Ok(()),
             // The receiver would refuse the same traces again, and all later ones would wait for ever.
@@ -187,7 +187,9 @@ impl Traces {
                 tracing::warn!(%status, "the receiver refused traces, so they are dropped");
                 Ok(())
             }
-            status => Err(StepError::Unavailable(format!("the receiver responded with {status}"))),
+            status => {
+                Err(StepError::Unavailable(format!("the receiver responded with {status}").into()))
+            }
         }
     }
 }

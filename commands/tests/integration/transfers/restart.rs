@@ -32,7 +32,7 @@ fn start(bus: &Bus) -> Worker {
 async fn reason(worker: &Worker, transfer: TransferId) -> String {
     loop {
         match worker.handle().waiting(Transfers::NAME, transfer) {
-            Some(waiting) => return waiting.reason,
+            Some(waiting) => return waiting.reason.to_string(),
             None => tokio::time::sleep(Duration::from_millis(1)).await,
         }
     }

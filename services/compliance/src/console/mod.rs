@@ -84,8 +84,9 @@ impl Site {
 /// Says why the custody server didn't record something.
 fn not_recorded(error: StepError) -> Failure {
     match error {
-        StepError::Failed(reason) => Failure::Malformed(reason),
-        StepError::Unavailable(reason) | StepError::Corrupt(reason) => Failure::Unavailable(reason),
+        StepError::Failed(reason) => Failure::Malformed(reason.to_string()),
+        StepError::Unavailable(reason) => Failure::Unavailable(reason.to_string()),
+        StepError::Corrupt(reason) => Failure::Unavailable(reason),
     }
 }
 

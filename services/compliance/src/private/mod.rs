@@ -73,9 +73,9 @@ impl From<StoreError> for StepError {
     fn from(error: StoreError) -> Self {
         let reason = error.to_string();
         match error {
-            StoreError::Unavailable(_) | StoreError::Stale => Self::Unavailable(reason),
+            StoreError::Unavailable(_) | StoreError::Stale => Self::unavailable(reason),
             // The log isn't corrupt, so other jobs go on.
-            StoreError::Refused(_) | StoreError::Corrupt(_) => Self::Failed(reason),
+            StoreError::Refused(_) | StoreError::Corrupt(_) => Self::failed(reason),
         }
     }
 }

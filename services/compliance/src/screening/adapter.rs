@@ -46,10 +46,10 @@ impl ScreeningService for Adapter {
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
             // The error would quote the response, which can name people.
             let wrong = |_quotes| {
-                Unavailable(format!(
-                    "{} must respond with `level` and `categories` in JSON",
-                    self.name
-                ))
+                Unavailable(
+                    format!("{} must respond with `level` and `categories` in JSON", self.name)
+                        .into(),
+                )
             };
             let ServiceResponse { level, categories } = response.map_err(wrong)?;
             Ok(Finding { level, categories, raw })
@@ -72,18 +72,19 @@ pub(super) async fn post(
     body: &impl Serialize,
 ) -> Result<Vec<u8>, StepError> {
     let host = host(url);
-    let failed = |error: reqwest::Error| Unavailable(format!("{host}: {}", error.without_url()));
+    let failed =
+        |error: reqwest::Error| Unavailable(format!("{host}: {}", error.without_url()).into());
     let mut request = http.post(url).json(body);
     if let Some(access_token) = access_token {
         request = request.bearer_auth(access_token.expose());
     }
     let response = request.send().await.map_err(failed)?;
     if !response.status().is_success() {
-        return Err(Unavailable(format!("{host} responds with {}", response.status())));
+        return Err(Unavailable(format!("{host} responds with {}", response.status()).into()));
     }
     let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
     body.ok_or_else(|| {
-        Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes"))
+        Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes").into())
     })
 }
 

@@ -181,7 +181,7 @@ impl Job for Screening {
             let wait = StateReason::new(format!("no service here is called {name}"));
             let action =
                 "add it to the compliance server's configuration, or take it out of the policy";
-            let wait = wait.alert(Role::Administrator, action);
+            let wait = wait.alert_with(Role::Administrator, action);
             return Ok(Next::Wait(wait.shared(name.to_string())));
         };
         let Some(ScreenedPayment { client, mut queries }) =

@@ -20,11 +20,11 @@ impl ScreeningService for ListedNames {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Name { person, cleared_entries } = &question.about else {
-                return Err(Unavailable("it only knows names".to_owned()));
+                return Err(Unavailable("it only knows names".to_owned().into()));
             };
             let index = self.0.clone();
             let person = person.clone();
-            let failed = |error: &dyn ToString| Unavailable(error.to_string());
+            let failed = |error: &dyn ToString| Unavailable(error.to_string().into());
             let similar = tokio::task::spawn_blocking(move || index.matches(&person)).await;
             let mut similar =
                 similar.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;

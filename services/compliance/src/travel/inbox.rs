@@ -148,7 +148,7 @@ impl TravelRuleService {
         let reason = format!("an institution asks about payments to {address} on {network}");
         let action =
             "see the compliance server's page /messages: admit the institution, or respond";
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Compliance, action)))
     }
 
     /// Forgets that the mailbox has open inquiries, unless a message has arrived that isn't in `earlier_messages`. A

@@ -211,12 +211,12 @@ impl TravelRuleService {
     ) -> Result<Value, StepError> {
         let Some(Counterparty { name, host, .. }) = self.counterparty(tls_key) else {
             let reason = "an institution must be reviewed before it gets more messages";
-            return Err(StepError::Failed(reason.to_owned()));
+            return Err(StepError::Failed(reason.to_owned().into()));
         };
         let called_host = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
         if called_host != Some(host.to_string().as_str()) {
             let reason = format!("{name} wants its response at another host than {host}");
-            return Err(StepError::Failed(reason));
+            return Err(StepError::Failed(reason.into()));
         }
         self.trp_client.send(tls_key, url, request, body).await
     }

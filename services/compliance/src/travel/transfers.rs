@@ -321,7 +321,7 @@ impl TravelRuleService {
         let incomplete = |reason: String| {
             let action = "complete the data of the client or of the payee: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
-            Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
+            Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Compliance, action)))
         };
         let Some(person) = known_as.into_iter().next() else {
             return incomplete(format!("the identity of client {client} isn't stored"));
@@ -339,7 +339,9 @@ impl TravelRuleService {
             let reason = format!("{} has no identifier for counterparty VASPs", payment.asset);
             let action =
                 "name its digital token identifier in the compliance server's configuration";
-            return Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)));
+            return Ok(Next::Wait(
+                StateReason::new(reason).alert_with(Role::Administrator, action),
+            ));
         };
         let body = TrpMessage::Inquiry(Inquiry {
             asset,
@@ -415,7 +417,7 @@ impl TravelRuleService {
             Next::Wait(wait) if late.is_none() => {
                 let action =
                     format!("send the link that `strongroom-compliance travel link {id}` prints");
-                Next::Wait(wait.alert(Role::Compliance, action))
+                Next::Wait(wait.alert_with(Role::Compliance, action))
             }
             next @ (Next::Wait(_) | Next::Continue | Next::Done) => next,
         })

@@ -65,7 +65,7 @@ impl TrpClient {
         request: &str,
         body: &Value,
     ) -> Result<Value, StepError> {
-        let unavailable = |error: &dyn ToString| StepError::Unavailable(error.to_string());
+        let unavailable = |error: &dyn ToString| StepError::Unavailable(error.to_string().into());
         let accept = Arc::new(move |certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate) == Some(tls_key)
         });
@@ -82,16 +82,16 @@ impl TrpClient {
         let bytes =
             read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| unavailable(&error))?;
         let bytes =
-            bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned()))?;
+            bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned().into()))?;
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
         let reason = format!("the counterparty VASP responds with {status}");
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
-            StepError::Unavailable(reason)
+            StepError::Unavailable(reason.into())
         } else {
-            StepError::Failed(reason)
+            StepError::Failed(reason.into())
         })
     }
 }

@@ -166,7 +166,8 @@ impl Observer {
         let scan =
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };
-        let busy = || StepError::Unavailable("the node is busy with another scan".to_owned());
+        let busy =
+            || StepError::Unavailable("the node is busy with another scan".to_owned().into());
         let (holdings, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
         Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
     }

@@ -48,8 +48,7 @@ impl Chain {
         }
         let asked_at = Instant::now();
         // No network is ever set aside, because a human may repair the node at any time.
-        let unavailable =
-            |error: strongroom_rpc::NodeError| StepError::Unavailable(error.to_string());
+        let unavailable = |error: strongroom_rpc::NodeError| StepError::unavailable(error);
         let height = self.node.tip().await.map_err(unavailable)?.height;
         *tip = Some((asked_at, height));
         Ok(height)
@@ -76,8 +75,9 @@ impl Chain {
             return Ok(Arc::clone(deposits));
         }
         let block = blocks.index.read_block(custody, self.node.as_ref(), height).await?;
-        let block = block
-            .ok_or_else(|| StepError::Unavailable(format!("the node lacks block {height}")))?;
+        let block = block.ok_or_else(|| {
+            StepError::Unavailable(format!("the node lacks block {height}").into())
+        })?;
         let deposits: BlockDeposits = Arc::new(custody.read(|state| {
             let arrivals = block.arrivals.iter();
             let deposits =

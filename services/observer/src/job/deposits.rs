@@ -54,7 +54,7 @@ impl Observer {
                 Ok(unrecorded) => unrecorded.is_empty(),
                 Err(error) if memory.looks < MAX_FAILURES => {
                     memory.looks = memory.looks.saturating_add(1);
-                    return Err(StepError::Unavailable(error.to_string()));
+                    return Err(StepError::unavailable(error));
                 }
                 Err(_) => false,
             };

@@ -245,7 +245,7 @@ impl Observer {
         }
     }
 
-    fn wait(&self, reason: impl Into<String>, pause: Duration) -> StateReason {
+    fn wait(&self, reason: impl Into<strongroom_domain::Reason>, pause: Duration) -> StateReason {
         StateReason::new(reason).until(after(self.custody.now(), pause))
     }
 
@@ -272,7 +272,7 @@ impl Observer {
             }
             // The server refuses whenever the log has changed meanwhile, so no refusal may set this item aside.
             let recorded = self.custody.observe(&contents).await;
-            recorded.map_err(|error| StepError::Unavailable(error.to_string()))?;
+            recorded.map_err(StepError::unavailable)?;
             if contents.len() == MAX_FACTS {
                 return Ok(Next::Continue);
             }
@@ -286,5 +286,5 @@ impl Observer {
 fn with_alert(wait: StateReason) -> StateReason {
     let action = "look at the chain yourself. If the observer's node is right, the custody server may be stolen: \
                   stop the signers";
-    wait.alert(Role::Officer, action)
+    wait.alert_with(Role::Officer, action)
 }

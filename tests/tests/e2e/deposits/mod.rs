@@ -150,7 +150,7 @@ impl Watching {
         let started = Instant::now();
         loop {
             let waiting = self.worker.handle().waiting("blocks", self.network);
-            let reason = waiting.map(|waiting| waiting.reason);
+            let reason = waiting.map(|waiting| waiting.reason.to_string());
             let block = |reason: &String| reason.strip_prefix("block ")?.parse().ok();
             if reason.as_ref().is_some_and(|reason| expected(block(reason))) {
                 return;

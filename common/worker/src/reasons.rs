@@ -1,0 +1,19 @@
+//! The reasons that the worker itself reports, and those that suit any job.
+
+use std::time::Duration;
+use strongroom_domain::Reason;
+
+strongroom_domain::define_reasons! {
+    awaiting_next_run() = "waiting for the next scheduled run";
+    awaiting_new_entries() = "waiting for new log entries";
+    service_unavailable() = "a required service is unavailable";
+    node_request_failed() = "a node request failed";
+    step_failed() = "the operation failed";
+    step_panicked() = "the job panicked, which is a bug";
+    step_timed_out(timeout: Duration) = "the operation timed out after {timeout}";
+    prolonged_outage(cause: Reason) = "{cause}", next "Restore the unavailable service";
+    repeated_failure(cause: Reason, retry_interval: Duration) =
+        "{cause}", next "Fix the cause. The job retries every {retry_interval}";
+    // Transitional
+    unconverted_alert(cause: Reason, action: String) = "{cause}", next "{action}";
+}

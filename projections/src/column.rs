@@ -26,6 +26,9 @@ pub struct Column {
     /// The column isn't stored. Whenever a row is read, this SQL expression computes it. It may use
     /// other projections.
     pub sql: Option<&'static str>,
+    /// The field names that lead to the reasons within a value, passing through any arrays. Empty
+    /// if the value is itself a reason, and `None` if it contains none.
+    pub reason_path: Option<&'static [&'static str]>,
 }
 
 /// The way in which a search, or a range of days, finds rows by a column.
@@ -59,6 +62,9 @@ pub enum Kind {
     Boolean,
     /// One of these texts.
     OneOf(&'static [&'static str]),
+    /// A [`Reason`](strongroom_domain::Reason) as the log stores it. Readers render it with
+    /// [`Row::render_reasons`](crate::Row::render_reasons).
+    Reason,
     /// JSON of any form.
     Json,
     /// JSON with these fields.
@@ -82,6 +88,7 @@ impl Column {
             lookup: None,
             required: true,
             sql: None,
+            reason_path: None,
         }
     }
 
@@ -137,6 +144,10 @@ impl Column {
         description: &'static str,
     ) -> Self {
         Self::new(Kind::OneOf(values), name, description)
+    }
+
+    pub const fn reason(name: &'static str, description: &'static str) -> Self {
+        Self::new(Kind::Reason, name, description).with_reasons_at(&[])
     }
 
     pub const fn json(
@@ -202,6 +213,12 @@ impl Column {
         Self { sql: Some(sql), ..self }
     }
 
+    /// Sets [`Self::reason_path`].
+    #[must_use]
+    pub const fn with_reasons_at(self, path: &'static [&'static str]) -> Self {
+        Self { reason_path: Some(path), ..self }
+    }
+
     /// Whether the projection's table stores the column. Others are computed, or read from another projection.
     pub const fn is_stored(&self) -> bool {
         self.sql.is_none() && !matches!(self.kind, Kind::Rows(_))
@@ -238,9 +255,12 @@ impl Column {
             Kind::Boolean => {
                 text.parse::<bool>().map(Value::from).map_err(|_| expected("true or false"))
             }
-            Kind::Ids | Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => {
-                Err(format!("rows can't be filtered by {}", self.name))
-            }
+            Kind::Ids
+            | Kind::Reason
+            | Kind::Json
+            | Kind::Object(_)
+            | Kind::Objects(_)
+            | Kind::Rows(_) => Err(format!("rows can't be filtered by {}", self.name)),
         }
     }
 
@@ -255,7 +275,7 @@ impl Column {
             Kind::OneOf(values) => value.as_str().filter(|text| values.contains(text)).map(text),
             Kind::Integer => value.as_i64().map(Cell::Integer),
             Kind::Boolean => value.as_bool().map(|is_true| Cell::Integer(is_true.into())),
-            Kind::Ids | Kind::Json | Kind::Object(_) => {
+            Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) => {
                 // The server and the audit tool must write the same text. Without this, the order of
                 // fields depends on a feature of serde_json that other crates can enable.
                 value.sort_all_objects();
@@ -271,9 +291,10 @@ impl Column {
             (Cell::Null, _) => Ok(Value::Null),
             (Cell::Integer(number), Kind::Boolean) => Ok((number != 0).into()),
             (Cell::Integer(number), _) => Ok(number.into()),
-            (Cell::Text(text), Kind::Ids | Kind::Json | Kind::Object(_) | Kind::Objects(_)) => {
-                serde_json::from_str(&text).map_err(|error| format!("{}: {error}", self.name))
-            }
+            (
+                Cell::Text(text),
+                Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) | Kind::Objects(_),
+            ) => serde_json::from_str(&text).map_err(|error| format!("{}: {error}", self.name)),
             (Cell::Text(text), _) => Ok(text.into()),
             (other, _) => Err(format!("{} contains {other:?}", self.name)),
         }

@@ -1,9 +1,12 @@
 //! One row of a projection, as JSON.
 
-use crate::error::{QueryError, RowMisfit};
-use serde::{Serialize, de::DeserializeOwned};
+use crate::{
+    Column, Kind,
+    error::{QueryError, RowMisfit},
+};
+use serde::{Deserialize as _, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
-use strongroom_domain::Amount;
+use strongroom_domain::{Amount, Reason};
 
 static NULL: Value = Value::Null;
 
@@ -49,6 +52,12 @@ impl Row {
             .map_err(|error| QueryError::Corrupt(format!("column {column}: {error}")))
     }
 
+    /// Replaces each stored [`Reason`] with the result of `render`, including those in JSON columns
+    /// and nested rows. `columns` are those of the row's projection.
+    pub fn render_reasons(&mut self, columns: &[Column], render: &dyn Fn(&Reason) -> Value) {
+        render_fields(&mut self.0, columns, render);
+    }
+
     pub fn set(&mut self, column: &str, value: impl Into<Value>) {
         self.0.insert(column.to_owned(), value.into());
     }
@@ -68,5 +77,36 @@ impl Row {
         let amount: Amount = cell.as_str().ok_or(RowMisfit)?.parse().map_err(|_| RowMisfit)?;
         *cell = change(amount).ok_or(RowMisfit)?.to_string().into();
         Ok(())
+    }
+}
+
+fn render_fields(
+    fields: &mut Map<String, Value>,
+    columns: &[Column],
+    render: &dyn Fn(&Reason) -> Value,
+) {
+    for column in columns {
+        let Some(value) = fields.get_mut(column.name) else { continue };
+        if let Some(path) = column.reason_path {
+            render_at(value, path, render);
+        } else if let (Kind::Rows(projection), Value::Array(rows)) = (column.kind, value) {
+            for row in rows.iter_mut().filter_map(Value::as_object_mut) {
+                render_fields(row, projection.columns, render);
+            }
+        }
+    }
+}
+
+fn render_at(value: &mut Value, path: &[&str], render: &dyn Fn(&Reason) -> Value) {
+    if let Value::Array(items) = value {
+        for item in items {
+            render_at(item, path, render);
+        }
+    } else if let Some((field, rest)) = path.split_first() {
+        if let Some(inner) = value.get_mut(*field) {
+            render_at(inner, rest, render);
+        }
+    } else if let Ok(reason) = Reason::deserialize(&*value) {
+        *value = render(&reason);
     }
 }

@@ -545,7 +545,12 @@ mod tests {
             Kind::Integer => 7.into(),
             Kind::Boolean => true.into(),
             Kind::Text | Kind::Amount | Kind::Time => "7".into(),
-            Kind::Ids | Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => {
+            Kind::Ids
+            | Kind::Reason
+            | Kind::Json
+            | Kind::Object(_)
+            | Kind::Objects(_)
+            | Kind::Rows(_) => {
                 panic!("{} can't be filtered or sorted", column.name)
             }
         }
@@ -638,7 +643,12 @@ mod tests {
                     write!(values, ", printf('00000000-0000-4000-8000-%012d', n)")
                 }
                 Kind::Integer | Kind::Boolean => write!(values, ", 7"),
-                Kind::Ids | Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => {
+                Kind::Ids
+                | Kind::Reason
+                | Kind::Json
+                | Kind::Object(_)
+                | Kind::Objects(_)
+                | Kind::Rows(_) => {
                     write!(values, ", '[]'")
                 }
                 Kind::Id | Kind::OneOf(_) | Kind::Text | Kind::Amount | Kind::Time => {
@@ -693,7 +703,7 @@ mod tests {
             // One signer refused them all.
             let values = (number, id(number), id(0));
             let sql = "INSERT INTO refusals (position, [transaction], refused_at, attempt, signer, code, reason)
-                       VALUES (?, ?, '', 1, ?, '', '')";
+                       VALUES (?, ?, '', 1, ?, '', '{}')";
             db.execute(sql, values).unwrap();
         }
         let view = View::new(&db);

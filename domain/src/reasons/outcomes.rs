@@ -1,4 +1,5 @@
-//! Why a proposal was voided, or a transfer, key ceremony or key change ended. Events store these.
+//! Why a proposal was voided, or a transfer, key ceremony or key change ended. Events and
+//! projections store these.
 
 use crate::{Txid, UserId};
 
@@ -9,6 +10,7 @@ crate::define_reasons! {
     approvers_no_longer_eligible() =
         "too few of the request's approvers are still eligible to reach its quorum",
         next "Submit the request again";
+    vetoed_by_security_officer(user: UserId) = "security officer {user} vetoed the request";
     superseded_by_newer_policy() = "another policy took effect first";
     policy_no_longer_fits_governance() =
         "the policy is no longer valid under the current governance configuration",
@@ -17,6 +19,8 @@ crate::define_reasons! {
     not_screened_in_time() = "the transfer did not pass compliance screening by its deadline";
     stopped_by_security_officer(user: UserId, note: &str) =
         "security officer {user} stopped the transfer: {note}";
+    quarantined_by_security_officer(user: UserId, note: &str) =
+        "security officer {user} quarantined the key: {note}";
     canceled_on_chain() = "the transfer was canceled on chain";
     confirmed_before_cancellation() = "the transfer confirmed before it could be canceled";
     superseded_by_newer_cancellation() = "a newer cancellation of the transfer was approved";

@@ -3,9 +3,10 @@
 
 use super::Period;
 use crate::schema;
-use rusqlite::{Connection, Statement};
+use rusqlite::{Connection, Row, Statement};
 use serde::{Deserialize, Serialize};
 use std::{fs, path::Path};
+use strongroom_domain::{Asset, reason::ReasonRenderer};
 
 /// The columns that a control's first query must return.
 const POPULATION: &[&str] = &["position", "subject"];
@@ -214,6 +215,7 @@ pub(super) fn run_query(
     db: &Connection,
     sql: &str,
     period: Period,
+    renderer: ReasonRenderer<'_>,
 ) -> rusqlite::Result<Vec<ControlResult>> {
     let mut statement = db.prepare(sql)?;
     for (name, time) in [(":from", period.from), (":to", period.to)] {
@@ -235,11 +237,50 @@ pub(super) fn run_query(
             position: u64::try_from(position)
                 .map_err(|_| rusqlite::Error::IntegralValueOutOfRange(position_column, position))?,
             subject: row.get("subject")?,
-            reason: text(reason)?,
+            reason: text(reason)?.map(|reason| fill_placeholders(&reason, row, renderer)),
             owner: text(owner)?,
             remedy: text(remedy)?,
         });
     }
     results.sort_by_cached_key(|row| (row.position, row.subject.clone(), row.reason.clone()));
     Ok(results)
+}
+
+/// Replaces each `{column}` in an exception's reason with that column's rendered value, because SQL
+/// can format neither amounts nor stored reasons. Anything else in braces is left unchanged.
+fn fill_placeholders(template: &str, row: &Row<'_>, renderer: ReasonRenderer<'_>) -> String {
+    let text = |column: &str| row.get::<_, String>(column).ok();
+    let render = |column: &str| {
+        let value = text(column)?;
+        if let Ok(amount) = value.parse() {
+            let asset: Asset = text("asset")?.parse().ok()?;
+            return Some(renderer.amount(asset.amount(amount)));
+        }
+        Some(renderer.summary(&serde_json::from_str(&value).ok()?))
+    };
+    let fill = |part: &str| {
+        let (before, column) = part.strip_suffix('}')?.rsplit_once('{')?;
+        Some(format!("{before}{}", render(column)?))
+    };
+    template
+        .split_inclusive('}')
+        .map(|part| fill(part).unwrap_or_else(|| part.to_owned()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::{Timestamp, reasons};
+
+    #[test]
+    fn placeholders_render_amounts_and_stored_reasons() {
+        let sql = r#"SELECT 1 AS position, 'x' AS subject, '{owed}, {cause}, {other}' AS reason,
+            '250000' AS owed, 'litecoin/ltc' AS asset, '{"code":"canceled_on_chain"}' AS cause"#;
+        let db = Connection::open_in_memory().unwrap();
+        let period = Period { from: Timestamp::EPOCH, to: Timestamp::EPOCH };
+        let results = run_query(&db, sql, period, ReasonRenderer::default()).unwrap();
+        let expected = format!("0.0025 LTC, {}, {{other}}", reasons::canceled_on_chain());
+        assert_eq!(results.first().unwrap().reason, Some(expected));
+    }
 }

@@ -13,10 +13,13 @@ use crate::{
     apply::{self, Entry},
     schema,
 };
-use rusqlite::Connection;
+use rusqlite::{Connection, OptionalExtension as _};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fs, io, path::Path};
-use strongroom_domain::{Bytes, Digest, RecordedEntry, Timestamp, approval_key::ApprovalKey};
+use strongroom_domain::{
+    Bytes, Digest, RecordedEntry, Timestamp, Tokens, approval_key::ApprovalKey,
+    reason::ReasonRenderer,
+};
 use strongroom_eventlog::{Frontier, TreeHead};
 
 /// How many entries of each control an auditor is asked to look at.
@@ -145,7 +148,7 @@ impl View<'_> {
         // The period ends after the last entry, also if that was written since `now`.
         let to = now.max(Timestamp::from_micros(last_time.micros().saturating_add(1)));
         let seed = log.after.root.to_string();
-        Ok(report(self.db(), Period { from, to }, log, controls, seed)?)
+        report(self.db(), Period { from, to }, log, controls, seed)
     }
 }
 
@@ -184,8 +187,11 @@ fn report(
     log: Log,
     controls: Vec<Control>,
     seed: String,
-) -> rusqlite::Result<EvidenceReport> {
-    let controls = controls.into_iter().map(|control| run_control(db, period, control, &seed));
+) -> Result<EvidenceReport, QueryError> {
+    let tokens = tokens_in_force(db)?;
+    let renderer = ReasonRenderer::default().with_tokens(&tokens);
+    let controls =
+        controls.into_iter().map(|control| run_control(db, period, control, &seed, renderer));
     Ok(EvidenceReport {
         version: env!("CARGO_PKG_VERSION"),
         period,
@@ -198,14 +204,24 @@ fn report(
     })
 }
 
+/// Returns the tokens of the newest policy, or none if the period ends before the log begins.
+fn tokens_in_force(db: &Connection) -> Result<Tokens, QueryError> {
+    let sql = "SELECT policy -> 'tokens' FROM policies ORDER BY version DESC LIMIT 1";
+    let json: Option<String> = db.query_row(sql, [], |row| row.get(0)).optional()?.flatten();
+    let Some(json) = json else { return Ok(Tokens::default()) };
+    serde_json::from_str(&json)
+        .map_err(|error| QueryError::Corrupt(format!("the policy's tokens: {error}")))
+}
+
 fn run_control(
     db: &Connection,
     period: Period,
     control: Control,
     seed: &str,
+    renderer: ReasonRenderer<'_>,
 ) -> rusqlite::Result<CheckedControl> {
-    let population = control::run_query(db, &control.population, period)?;
-    let exceptions_found = control::run_query(db, &control.exceptions, period)?;
+    let population = control::run_query(db, &control.population, period, renderer)?;
+    let exceptions_found = control::run_query(db, &control.exceptions, period, renderer)?;
     let positions: BTreeSet<u64> = population.iter().map(|result| result.position).collect();
     // The samples are the entries with the lowest hashes, which can't be predicted without the
     // seed.

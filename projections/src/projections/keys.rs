@@ -2,7 +2,7 @@
 
 use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
-use strongroom_domain::{Event, Stream, key::KeyEvent as E};
+use strongroom_domain::{Event, Stream, key::KeyEvent as E, reasons};
 
 pub static KEYS: Projection = Projection {
     name: "keys",
@@ -54,13 +54,11 @@ pub static KEYS: Projection = Projection {
             "A change of the signers that hold the key, if one was requested or is under way.",
         )
         .optional(),
-        Column::text(
-            "change_reason",
-            "a signer didn't respond",
+        Column::reason("change_reason",
             "Why the last attempt to change the signers failed.",
         )
         .optional(),
-        Column::text("reason", "a signer cheated", "Why the key failed or was quarantined.")
+        Column::reason("reason", "Why the key failed or was quarantined.")
             .optional(),
         Column::id("culprit", "The signer that is proven to have cheated.").optional(),
         Column::time("changed_at", "When something about the key last changed."),
@@ -175,7 +173,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         E::Retired(_) => set(json!({ "state": "retired" })),
         // An officer did it, and accuses no signer.
         E::Halted(halted) => set(json!({
-            "state": "quarantined", "reason": halted.reason, "culprit": Value::Null,
+            "state": "quarantined", "culprit": Value::Null,
+            "reason": reasons::quarantined_by_security_officer(halted.user, &halted.reason),
         })),
         E::Quarantined(quarantined) => set(json!({
             "state": "quarantined", "reason": quarantined.reason, "culprit": quarantined.culprit,

@@ -41,9 +41,10 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
         Column::ids("signed", "The transactions that it signed."),
         Column::json(
             "refused",
-            r#"[{"transaction":"019c2f6e-4a10-7d3b-9a52-6d1c3f0a7b42","reason":"nobody knows it"}]"#,
+            r#"[{"transaction":"019c2f6e-4a10-7d3b-9a52-6d1c3f0a7b42","reason":{"code":"custodian_refused"}}]"#,
             "The transactions that the signer or its custodians refused to sign, and why.",
-        ),
+        )
+        .with_reasons_at(&["reason"]),
     ],
     apply: |rows, happened| {
         let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = happened.event
@@ -78,7 +79,7 @@ fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
 fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
     let refused = completed_session.responses.iter().filter_map(|(request, response)| {
         let SignerResponse::Refused(refusal) = response else { return None };
-        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason.to_string() }))
+        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason }))
     });
     refused.collect()
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Bytes, Command, Event, Stream, UserId,
     proposal::{Approved, BookTransfer, ProposalEvent as E, RejectionRecorded, Subject},
+    reasons,
 };
 
 pub static PROPOSALS: Projection = Projection {
@@ -90,8 +91,7 @@ pub static PROPOSALS: Projection = Projection {
              was approved, but failed. `vetoed`: an officer stopped it after the approval.",
         )
         .filterable(),
-        Column::text("reason", "no signer responds", "Why the proposal came to nothing.")
-            .optional(),
+        Column::reason("reason", "Why the proposal was vetoed or voided.").optional(),
         Column::time("changed_at", "When the state last changed."),
         Column::rows("votes", &VOTES, "All votes so far, oldest first."),
     ],
@@ -163,7 +163,9 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         }
         E::Approved(_) | E::RejectionRecorded(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
-        E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.user).into()),
+        E::Vetoed(vetoed) => {
+            close("vetoed", json!(reasons::vetoed_by_security_officer(vetoed.user)))
+        }
         E::Rejected(_) => close("rejected", Value::Null),
         E::Expired(_) => close("expired", Value::Null),
         E::Canceled(_) => close("canceled", Value::Null),

@@ -36,7 +36,7 @@ pub static SIGNERS: Projection = Projection {
             "`enrolled`: the server has never reached the signer. `active`: it responds. \
              `unreachable`: it doesn't respond.",
         ),
-        Column::text("reason", "connection refused", "Why the server can't reach the signer.")
+        Column::reason("reason", "Why the server can't reach the signer.")
             .optional(),
         Column::id(
             "quarantined_by",

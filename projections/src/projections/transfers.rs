@@ -12,6 +12,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
+    reasons,
     transfer::{
         AttemptAuthorized, BatchFormed, CanceledOnChain, Confirmed, Requested, ReturnAuthorized,
         ReturnPurpose, TransferEvent as E,
@@ -87,7 +88,8 @@ pub static TRANSFERS: Projection = Projection {
             r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
             "The result of each rule of the policy. Of an internal transfer between our wallets' addresses: to which wallet \
              it goes, and the proposal that rotated the other one. Of a batch: its members.",
-        ),
+        )
+        .with_reasons_at(&["verdicts", "reason"]),
         Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
         Column::time("approved_at", "When the transfer was approved.").optional(),
         Column::one_of(
@@ -124,7 +126,7 @@ pub static TRANSFERS: Projection = Projection {
             "The rule of the policy that forbids the transfer.",
         )
         .optional(),
-        Column::text("reason", "no signer responds", "Why the transfer came to nothing.")
+        Column::reason("reason", "Why the transfer failed, or was refused or stopped.")
             .optional(),
         Column::integer("block_height", "The number of the block that contains the transaction.")
             .optional(),
@@ -214,7 +216,7 @@ pub static REFUSALS: Projection = Projection {
             .computed("SELECT label FROM signers WHERE signers.signer = refusals.signer")
             .optional(),
         Column::text("code", "signer-expired", "The rule that forbids signing."),
-        Column::text("reason", "the approval has expired", "What the signer said."),
+        Column::reason("reason", "Why the signer refused."),
     ],
     apply: apply_refusal,
 };
@@ -293,10 +295,13 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
         }
         E::AttemptsExpired(_) => {
-            set_state("failed", json!({ "reason": "all of its transactions have expired" }))
+            set_state("failed", json!({ "reason": reasons::all_attempts_expired() }))
         }
         E::Failed(failed) => set_state("failed", json!({ "reason": failed.reason })),
-        E::Stopped(stopped) => set_state("stopped", json!({ "reason": stopped.reason })),
+        E::Stopped(stopped) => {
+            let reason = reasons::stopped_by_security_officer(stopped.user, &stopped.reason);
+            set_state("stopped", json!({ "reason": reason }))
+        }
         E::Rejected(_) => set_state("rejected", json!({})),
         E::Canceled(_) => set_state("canceled", json!({})),
         E::Expired(_) => set_state("expired", json!({})),

@@ -198,7 +198,18 @@ async fn an_open_proposal_says_who_must_approve() {
         (opened.position.get(), &json!(opened.leaf))
     );
     let failed = row(&projections, &PROPOSALS, transfer_proposal(4));
-    assert_eq!(failed.text("reason"), "no signer responds");
+    assert_eq!(failed.get("reason"), &json!(any_failure()));
+}
+
+#[tokio::test]
+async fn reasons_are_rendered_wherever_a_row_has_them() {
+    let (_ledger, projections, _directory) = request().await;
+    let mut failed = row(&projections, &TRANSFERS, transfer(4));
+    let verdict_code = failed.get("decision")["verdicts"][0]["reason"]["code"].clone();
+    failed.render_reasons(TRANSFERS.columns, &|reason| reason.code().into());
+    assert_eq!(failed.text("reason"), any_failure().code());
+    assert!(verdict_code.is_string());
+    assert_eq!(failed.get("decision")["verdicts"][0]["reason"], verdict_code);
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ const fn sql_type(kind: Kind) -> &'static str {
         Kind::Time => "timestamptz",
         Kind::Integer => "bigint",
         Kind::Boolean => "boolean",
-        Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => "jsonb",
+        Kind::Reason | Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => "jsonb",
     }
 }
 

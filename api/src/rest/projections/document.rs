@@ -234,7 +234,7 @@ fn kind(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
         Kind::Integer => json!({ "type": "integer", "minimum": 0 }),
         Kind::Boolean => json!({ "type": "boolean" }),
         Kind::OneOf(values) => json!({ "type": "string", "enum": values }),
-        Kind::Json => json!({}),
+        Kind::Reason | Kind::Json => json!({}),
         Kind::Object(fields) => inner(fields),
         Kind::Objects(fields) => json!({ "type": "array", "items": inner(fields) }),
         Kind::Rows(projection) => rows(projection, schemas),
@@ -265,7 +265,7 @@ pub(in crate::rest) fn example(column: &Column) -> Option<Value> {
         Kind::Boolean => Some(true.into()),
         Kind::OneOf(values) => values.first().map(|value| (*value).into()),
         Kind::Json => serde_json::from_str(column.example).ok(),
-        Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => None,
+        Kind::Reason | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Columns of projections: what they contain, and how SQLite stores it.
 
-use crate::Projection;
+use crate::{ColumnError, Projection};
 use rusqlite::types::Value as Cell;
 use serde_json::Value;
 use strongroom_domain::ClientId;
@@ -241,31 +241,36 @@ impl Column {
     }
 
     /// Reads a filter's value. If it isn't one of this column, the error says what would be.
-    pub fn parse(&self, text: &str) -> Result<Value, String> {
-        let expected = |what: &str| format!("{} can't be `{text}`: expected {what}", self.name);
+    pub fn parse(&self, text: &str) -> Result<Value, ColumnError> {
+        let column = self.name;
+        let value = || text.to_owned();
         match self.kind {
             Kind::Id if text.parse::<ClientId>().is_err() => {
-                Err(expected("a lower-case hyphenated UUID"))
+                Err(ColumnError::NotId { column, value: value() })
             }
-            Kind::OneOf(values) if !values.contains(&text) => Err(expected(&values.join(", "))),
+            Kind::OneOf(allowed) if !allowed.contains(&text) => {
+                Err(ColumnError::NotAllowed { column, value: value(), allowed })
+            }
             Kind::Id | Kind::Text | Kind::Amount | Kind::Time | Kind::OneOf(_) => Ok(text.into()),
-            Kind::Integer => {
-                text.parse::<u64>().map(Value::from).map_err(|_| expected("a whole number"))
-            }
-            Kind::Boolean => {
-                text.parse::<bool>().map(Value::from).map_err(|_| expected("true or false"))
-            }
+            Kind::Integer => text
+                .parse::<u64>()
+                .map(Value::from)
+                .map_err(|_| ColumnError::NotInteger { column, value: value() }),
+            Kind::Boolean => text
+                .parse::<bool>()
+                .map(Value::from)
+                .map_err(|_| ColumnError::NotBoolean { column, value: value() }),
             Kind::Ids
             | Kind::Reason
             | Kind::Json
             | Kind::Object(_)
             | Kind::Objects(_)
-            | Kind::Rows(_) => Err(format!("rows can't be filtered by {}", self.name)),
+            | Kind::Rows(_) => Err(ColumnError::NotFilterable { column }),
         }
     }
 
     /// Returns the value as SQLite stores it. Refuses a value that the column's kind can't have.
-    pub(crate) fn to_cell(self, mut value: Value) -> Result<Cell, String> {
+    pub(crate) fn to_cell(self, mut value: Value) -> Result<Cell, ColumnError> {
         if value.is_null() {
             return Ok(Cell::Null);
         }
@@ -283,10 +288,10 @@ impl Column {
             }
             Kind::Objects(_) | Kind::Rows(_) => None,
         };
-        cell.ok_or_else(|| format!("{} can't be {value}", self.name))
+        cell.ok_or_else(|| ColumnError::WrongKind { column: self.name, value: value.to_string() })
     }
 
-    pub(crate) fn to_json(self, cell: Cell) -> Result<Value, String> {
+    pub(crate) fn to_json(self, cell: Cell) -> Result<Value, ColumnError> {
         match (cell, self.kind) {
             (Cell::Null, _) => Ok(Value::Null),
             (Cell::Integer(number), Kind::Boolean) => Ok((number != 0).into()),
@@ -294,9 +299,12 @@ impl Column {
             (
                 Cell::Text(text),
                 Kind::Ids | Kind::Reason | Kind::Json | Kind::Object(_) | Kind::Objects(_),
-            ) => serde_json::from_str(&text).map_err(|error| format!("{}: {error}", self.name)),
+            ) => serde_json::from_str(&text)
+                .map_err(|_| ColumnError::WrongKind { column: self.name, value: text }),
             (Cell::Text(text), _) => Ok(text.into()),
-            (other, _) => Err(format!("{} contains {other:?}", self.name)),
+            (other, _) => {
+                Err(ColumnError::WrongKind { column: self.name, value: format!("{other:?}") })
+            }
         }
     }
 }

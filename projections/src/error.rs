@@ -19,6 +19,24 @@ pub enum OpenError {
     Io(#[from] std::io::Error),
 }
 
+/// A value doesn't fit a column.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ColumnError {
+    #[error("{column} can't be `{value}`: expected a lower-case hyphenated UUID")]
+    NotId { column: &'static str, value: String },
+    #[error("{column} can't be `{value}`: expected {}", allowed.join(", "))]
+    NotAllowed { column: &'static str, value: String, allowed: &'static [&'static str] },
+    #[error("{column} can't be `{value}`: expected a whole number")]
+    NotInteger { column: &'static str, value: String },
+    #[error("{column} can't be `{value}`: expected true or false")]
+    NotBoolean { column: &'static str, value: String },
+    #[error("rows can't be filtered by {column}")]
+    NotFilterable { column: &'static str },
+    /// A JSON value or a stored cell isn't of the column's kind.
+    #[error("{column} can't be {value}")]
+    WrongKind { column: &'static str, value: String },
+}
+
 /// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {

@@ -61,7 +61,7 @@ mod view;
 
 pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
-pub use error::{ApplyError, Behind, OpenError, QueryError, RowMisfit, RunError};
+pub use error::{ApplyError, Behind, ColumnError, OpenError, QueryError, RowMisfit, RunError};
 pub use projection::{LoggedEvent, Owner, Projection, Rows};
 pub use projections::*;
 pub use read_model::Projections;

@@ -144,7 +144,7 @@ impl Projection {
         let cell = |(name, value): (String, Value)| {
             let column = self.column(&name).filter(|column| column.is_stored());
             let column = column.ok_or_else(|| misfit(format!("no column is called {name}")))?;
-            Ok((column.name, column.to_cell(value).map_err(misfit)?))
+            Ok((column.name, column.to_cell(value).map_err(|error| misfit(error.to_string()))?))
         };
         row.into_iter().map(cell).collect()
     }
@@ -279,7 +279,9 @@ impl<'a> Rows<'a> {
         row.set("position", stored.get::<_, i64>("position")?);
         let columns = self.projection.columns.iter().filter(|column| column.is_stored());
         for (column, index) in columns.zip(FIRST_OWN_COLUMN..) {
-            let value = column.to_json(stored.get(index)?).map_err(ApplyError::Misfit)?;
+            let value = column
+                .to_json(stored.get(index)?)
+                .map_err(|error| ApplyError::Misfit(error.to_string()))?;
             row.set(column.name, value);
         }
         Ok(Some(row))

@@ -391,7 +391,7 @@ impl<'a> View<'a> {
             } else {
                 let cell = stored.get(index)?;
                 index += 1;
-                column.to_json(cell).map_err(QueryError::Corrupt)?
+                column.to_json(cell).map_err(|error| QueryError::Corrupt(error.to_string()))?
             };
             row.set(column.name, value);
         }
@@ -458,7 +458,7 @@ fn page_parts(
     let value = sort.after.clone().ok_or_else(|| {
         QueryError::Filter(format!("the last value of {} is missing", sort.column))
     })?;
-    let value = column.to_cell(value).map_err(QueryError::Filter)?;
+    let value = column.to_cell(value).map_err(|error| QueryError::Filter(error.to_string()))?;
     Ok(vec![
         (
             format!(" AND {key} = {last_key} AND row {comparison} ? ORDER BY row {order}"),
@@ -485,7 +485,7 @@ fn add_conditions(
             None => Ok(value.clone()),
         };
         let cell = value.and_then(|value| column.to_cell(value));
-        values.push(cell.map_err(QueryError::Filter)?);
+        values.push(cell.map_err(|error| QueryError::Filter(error.to_string()))?);
         let _ = write!(sql, " AND [{name}] = ?");
     }
     let Some(clients) = &filter.clients else { return Ok(values) };

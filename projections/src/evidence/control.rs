@@ -2,10 +2,10 @@
 //! control applies to (its population), and the second what broke it (its exceptions).
 
 use super::Period;
-use crate::schema;
+use crate::{OpenError, schema};
 use rusqlite::{Connection, Row, Statement};
 use serde::{Deserialize, Serialize};
-use std::{fs, path::Path};
+use std::{fs, io, path::Path};
 use strongroom_domain::{Asset, reason::ReasonRenderer};
 
 /// The columns that a control's first query must return.
@@ -80,13 +80,17 @@ impl Standard {
     }
 }
 
-impl std::str::FromStr for Standard {
-    type Err = String;
+/// A name that matches no [`Standard`].
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("unknown standard `{0}`: expected one of {names}", names = Standard::ALL.map(Standard::name).join(", "))]
+pub struct UnknownStandard(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let names = || Self::ALL.map(Self::name).join(", ");
+impl std::str::FromStr for Standard {
+    type Err = UnknownStandard;
+
+    fn from_str(text: &str) -> Result<Self, UnknownStandard> {
         let standard = Self::ALL.into_iter().find(|standard| standard.name() == text);
-        standard.ok_or_else(|| format!("`{text}` is no standard: use one of {}", names()))
+        standard.ok_or_else(|| UnknownStandard(text.to_owned()))
     }
 }
 
@@ -107,11 +111,38 @@ pub enum Section {
 }
 
 /// Why a file can't be used as a control.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{file}: {reason}")]
+#[derive(Debug, thiserror::Error)]
+#[error("{file}: {defect}")]
 pub struct ControlError {
     pub file: String,
-    pub reason: String,
+    pub defect: ControlDefect,
+}
+
+/// What is wrong with a control. `query` is `population` or `exceptions`.
+#[derive(Debug, thiserror::Error)]
+pub enum ControlDefect {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Toml(#[from] Box<toml::de::Error>),
+    #[error(transparent)]
+    Database(#[from] OpenError),
+    #[error("the directory contains no controls: specify the `controls` directory")]
+    NoControls,
+    #[error("the file name must match the control's id: rename it to {id}.toml")]
+    FileName { id: String },
+    #[error("the control must cite at least one clause")]
+    NoClauses,
+    #[error("remove the word `{word}`: only an auditor can make that claim")]
+    ForbiddenClaim { word: &'static str },
+    #[error("{query}: {error}")]
+    InvalidSql { query: &'static str, error: rusqlite::Error },
+    #[error("{query}: the query must be read-only")]
+    NotReadOnly { query: &'static str },
+    #[error("{query}: the column {column} is missing")]
+    MissingColumn { query: &'static str, column: &'static str },
+    #[error("{query}: {sql} makes the result irreproducible: use :from and :to")]
+    Irreproducible { query: &'static str, sql: &'static str },
 }
 
 /// A row that a control's query returned: something that the control applied to, or an exception.
@@ -131,39 +162,38 @@ pub struct ControlResult {
 
 /// Reads all controls of a directory, sorted by section and id, and says what is wrong with the others.
 pub fn read_controls(directory: &Path) -> (Vec<Control>, Vec<ControlError>) {
-    let wrong =
-        |file: &Path, reason: String| ControlError { file: file.display().to_string(), reason };
+    let wrong = |file: &Path, defect: ControlDefect| ControlError {
+        file: file.display().to_string(),
+        defect,
+    };
     let mut controls = Vec::new();
     let mut errors = Vec::new();
     let files = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let files = files.unwrap_or_else(|error| {
-        errors.push(wrong(directory, error.to_string()));
+        errors.push(wrong(directory, error.into()));
         Vec::new()
     });
     let paths = files.into_iter().map(|file| file.path());
     for path in paths.filter(|path| path.extension().is_some_and(|kind| kind == "toml")) {
         match read_control(&path) {
             Ok(control) => controls.push(control),
-            Err(reason) => errors.push(wrong(&path, reason)),
+            Err(defect) => errors.push(wrong(&path, defect)),
         }
     }
     if controls.is_empty() && errors.is_empty() {
-        errors.push(wrong(
-            directory,
-            "there is no control here: name the directory `controls`".to_owned(),
-        ));
+        errors.push(wrong(directory, ControlDefect::NoControls));
     }
     controls.sort_by(|left, right| (left.section, &left.id).cmp(&(right.section, &right.id)));
     (controls, errors)
 }
 
-fn read_control(path: &Path) -> Result<Control, String> {
-    let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-    let control: Control = toml::from_str(&text).map_err(|error| error.to_string())?;
+fn read_control(path: &Path) -> Result<Control, ControlDefect> {
+    let text = fs::read_to_string(path)?;
+    let control: Control = toml::from_str(&text).map_err(Box::new)?;
     if path.file_stem().is_none_or(|name| name != control.id.as_str()) {
-        return Err(format!("its id is {}: give the file the same name", control.id));
+        return Err(ControlDefect::FileName { id: control.id });
     }
-    let db = schema::temporary().map_err(|error| error.to_string())?;
+    let db = schema::temporary()?;
     control.check(&db)?;
     Ok(control)
 }
@@ -173,33 +203,31 @@ impl Control {
         self.clauses.iter().any(|clause| clause.standard == standard)
     }
 
-    fn check(&self, db: &Connection) -> Result<(), String> {
+    fn check(&self, db: &Connection) -> Result<(), ControlDefect> {
         if self.clauses.is_empty() {
-            return Err("name at least one clause that asks for it".to_owned());
+            return Err(ControlDefect::NoClauses);
         }
         let texts = [&self.requires, &self.remedy].into_iter().chain(&self.not_shown);
         for text in texts.map(|text| text.to_lowercase()) {
             if let Some(claim) = FORBIDDEN_CLAIMS.iter().find(|claim| text.contains(**claim)) {
-                return Err(format!("no report says `{claim}`: only an auditor can"));
+                return Err(ControlDefect::ForbiddenClaim { word: claim });
             }
         }
         for (query, sql, columns) in [
             ("population", &self.population, POPULATION),
             ("exceptions", &self.exceptions, EXCEPTIONS),
         ] {
-            let wrong = |reason: String| format!("{query}: {reason}");
-            let statement = db.prepare(sql).map_err(|error| wrong(error.to_string()))?;
+            let statement =
+                db.prepare(sql).map_err(|error| ControlDefect::InvalidSql { query, error })?;
             if !statement.readonly() {
-                return Err(wrong("a query only reads".to_owned()));
+                return Err(ControlDefect::NotReadOnly { query });
             }
             if let Some(missing) = columns.iter().find(|name| !has_column(&statement, name)) {
-                return Err(wrong(format!("the column {missing} is missing")));
+                return Err(ControlDefect::MissingColumn { query, column: missing });
             }
             let text = sql.to_lowercase();
             if let Some(word) = UNREPEATABLE_SQL.iter().find(|word| text.contains(**word)) {
-                return Err(wrong(format!(
-                    "with {word}, the answer would change: use :from and :to"
-                )));
+                return Err(ControlDefect::Irreproducible { query, sql: word });
             }
         }
         Ok(())

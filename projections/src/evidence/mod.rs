@@ -5,7 +5,10 @@ mod control;
 mod modules;
 mod page;
 
-pub use control::{Clause, Control, ControlError, ControlResult, Section, Standard, read_controls};
+pub use control::{
+    Clause, Control, ControlDefect, ControlError, ControlResult, Section, Standard,
+    UnknownStandard, read_controls,
+};
 pub use modules::Module;
 
 use crate::{
@@ -51,11 +54,16 @@ pub struct ReportSignature {
     pub signature: Bytes,
 }
 
+/// The input of [`parse_moment`] is neither a date nor a timestamp.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("invalid date `{0}`: expected a date such as 2026-01-31")]
+pub struct InvalidMoment(String);
+
 /// Reads a day such as `2026-01-31`, which means its beginning in UTC, or a moment as the log writes it.
-pub fn parse_moment(text: &str) -> Result<Timestamp, String> {
+pub fn parse_moment(text: &str) -> Result<Timestamp, InvalidMoment> {
     let day = || format!("{text}T00:00:00.000000Z").parse();
     let time = text.parse().or_else(|_| day());
-    time.map_err(|_| format!("`{text}` is no day: write it like 2026-01-31"))
+    time.map_err(|_| InvalidMoment(text.to_owned()))
 }
 
 /// The projections as they were at the end of a period.

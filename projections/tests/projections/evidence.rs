@@ -15,7 +15,8 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
-    AuditEvidence, Clause, Control, EvidenceReport, Period, parse_moment, read_controls,
+    AuditEvidence, Clause, Control, ControlDefect as Defect, EvidenceReport, Period, parse_moment,
+    read_controls,
 };
 use uuid::Uuid;
 
@@ -150,24 +151,32 @@ async fn a_server_makes_the_same_report_from_its_own_tables() {
 fn a_wrong_control_is_named_with_what_is_wrong() {
     let directory = tempfile::tempdir().unwrap();
     let right = fs::read_to_string(format!("{CONTROLS}/the-log-has-no-gaps.toml")).unwrap();
-    for (name, from, to, reason) in [
-        ("other", "", "", "give the file the same name"),
-        ("the-log-has-no-gaps", "FROM entries", "FROM entry", "no such table"),
-        ("the-log-has-no-gaps", "AS subject", "AS what", "the column subject is missing"),
-        ("the-log-has-no-gaps", "time < :to", "time < datetime('now')", "the answer would change"),
-        ("the-log-has-no-gaps", "Every entry", "Certified: every entry", "no report says"),
-        ("the-log-has-no-gaps", "owner", "ownr", "unknown field"),
-        ("the-log-has-no-gaps", READS, DELETES, "a query only reads"),
-    ] {
+    let defect_in = |name: &str, text: &str| {
         let file = directory.path().join(format!("{name}.toml"));
-        fs::write(&file, right.replacen(from, to, 1)).unwrap();
-        let (_, errors) = read_controls(directory.path());
-        assert!(
-            errors.len() == 1 && errors[0].to_string().contains(reason),
-            "{reason}: {errors:?}"
-        );
+        fs::write(&file, text).unwrap();
+        let (_, mut errors) = read_controls(directory.path());
         fs::remove_file(file).unwrap();
-    }
+        assert_eq!(errors.len(), 1, "{errors:?}");
+        errors.remove(0).defect
+    };
+    let edited =
+        |from: &str, to: &str| defect_in("the-log-has-no-gaps", &right.replacen(from, to, 1));
+    assert!(matches!(defect_in("other", &right), Defect::FileName { .. }));
+    assert!(matches!(edited("FROM entries", "FROM entry"), Defect::InvalidSql { .. }));
+    assert!(matches!(
+        edited("AS subject", "AS what"),
+        Defect::MissingColumn { column: "subject", .. }
+    ));
+    assert!(matches!(
+        edited("time < :to", "time < datetime('now')"),
+        Defect::Irreproducible { .. }
+    ));
+    assert!(matches!(
+        edited("Every entry", "Certified: every entry"),
+        Defect::ForbiddenClaim { .. }
+    ));
+    assert!(matches!(edited("owner", "ownr"), Defect::Toml(_)));
+    assert!(matches!(edited(READS, DELETES), Defect::NotReadOnly { .. }));
     assert_eq!(read_controls(directory.path()).1.len(), 1, "an empty directory is a wrong one");
 }
 

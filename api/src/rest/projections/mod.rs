@@ -69,7 +69,7 @@ pub(super) fn routes() -> Router<Shared> {
                          caller: Caller,
                          Id(id): Id<String>| async move {
             if let Some(key) = endpoint.projection.column(key_column(endpoint.projection)) {
-                key.parse(&id).map_err(Failure::Malformed)?;
+                key.parse(&id).map_err(|error| Failure::Malformed(error.to_string()))?;
             }
             let item = application.item(&caller, endpoint.projection, endpoint.details, id).await?;
             Ok::<_, Problem>(Json(item))
@@ -163,7 +163,8 @@ pub fn read_query(
             _ => {
                 let column = endpoint.filters().find(|column| column.name == name);
                 let column = column.ok_or_else(|| unknown(endpoint, name))?;
-                let value = column.parse(value).map_err(Failure::Malformed)?;
+                let value =
+                    column.parse(value).map_err(|error| Failure::Malformed(error.to_string()))?;
                 filter.cells.push((column.name, value));
             }
         }
@@ -174,7 +175,7 @@ pub fn read_query(
     if let Some(column) = sort {
         // Rows without a label have no value, and forms send no empty fields.
         let after = paging.after.map(|_| column.parse(after_value.unwrap_or_default()));
-        let after = after.transpose().map_err(Failure::Malformed)?;
+        let after = after.transpose().map_err(|error| Failure::Malformed(error.to_string()))?;
         filter = filter.sorted_by(column.name, after);
     }
     Ok((filter, paging))

@@ -135,7 +135,7 @@ async fn the_server_checks_controls_by_itself() {
     assert!(report["controls"].as_array().unwrap().len() > 20);
     server.stop().await;
     let refused = home.refused_with("[controls]\ndirectory = \"data\"\n").await;
-    assert!(refused.contains("there is no control here"), "{refused}");
+    assert!(refused.contains("contains no controls"), "{refused}");
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, Asset, Event, RecordedEvent, State, Stream,
     account::{AccountEvent, JournalEntry, LedgerAccount},
+    reason::ReasonRenderer,
     wallet::{TransferPosted, WalletEvent},
 };
 
@@ -15,6 +16,18 @@ use strongroom_domain::{
 pub struct Totals {
     pub debits: Amount,
     pub credits: Amount,
+}
+
+impl Totals {
+    fn describe(self, state: &State, asset: Asset) -> String {
+        let [debits, credits] =
+            [self.debits, self.credits].map(|sum| display_amount(state, asset, sum));
+        format!("debits of {debits} and credits of {credits} in {asset}")
+    }
+}
+
+fn display_amount(state: &State, asset: Asset, amount: Amount) -> String {
+    ReasonRenderer::new(state).amount(asset.amount(amount))
 }
 
 /// An account's name for humans, with its id.
@@ -79,14 +92,11 @@ impl Books {
             return Err(unbalanced(message));
         }
         for entry in entries {
-            self.post(state, asset, entry).map_err(unbalanced)?;
+            self.post(state, position, asset, entry)?;
         }
         let asset_totals = self.assets.get(&asset).copied().unwrap_or_default();
         if asset_totals.debits != asset_totals.credits {
-            return Err(unbalanced(format!(
-                "debits of {asset} are {}, credits {}",
-                asset_totals.debits, asset_totals.credits
-            )));
+            return Err(unbalanced(asset_totals.describe(state, asset)));
         }
         let account_totals =
             |account| self.accounts.get(&(asset, account)).copied().unwrap_or_default();
@@ -97,23 +107,27 @@ impl Books {
         if booked_total != Some(active_account.total)
             || booked_overdraft != Some(active_account.overdraft)
         {
+            let display = |amount| display_amount(state, asset, amount);
             return Err(unbalanced(format!(
-                "account {id} has {} and an overdraft of {}, but its journal entries give \
-                 {booked_total:?} and {booked_overdraft:?}",
-                active_account.total, active_account.overdraft
+                "account {id} has {} and an overdraft of {}, but its journal entries give {} for \
+                 the balance, and {} for the overdraft",
+                display(active_account.total),
+                display(active_account.overdraft),
+                client.describe(state, asset),
+                overdraft.describe(state, asset)
             )));
         }
         Ok(())
     }
 
     /// Checks after an entry's last event that its book transfer gave as much of each asset as it took.
-    pub fn check_clearing(&mut self, position: u64) -> Result<(), Finding> {
+    pub fn check_clearing(&mut self, state: &State, position: u64) -> Result<(), Finding> {
         while let Some(asset) = self.in_clearing.pop_first() {
             let clearing = self.accounts.get(&(asset, LedgerAccount::Clearing));
             let Totals { debits, credits } = clearing.copied().unwrap_or_default();
             if debits != credits {
-                let message =
-                    format!("book transfers took {credits} of {asset}, but gave {debits}");
+                let [taken, given] = [credits, debits].map(|sum| display_amount(state, asset, sum));
+                let message = format!("book transfers of {asset} took {taken}, but gave {given}");
                 return Err(Finding::at(Fault::Unbalanced, position, message));
             }
         }
@@ -133,24 +147,34 @@ impl Books {
                 (entry.debit, entry.credit)
             else {
                 return Err(unbalanced(format!(
-                    "an internal transfer changes a client's balance: {entry:?}"
+                    "an internal transfer changes a client's balance: {}, debit {}, credit {}",
+                    display_amount(state, transfer_posted.asset, entry.amount),
+                    ledger_account(entry.debit),
+                    ledger_account(entry.credit)
                 )));
             };
-            self.post(state, transfer_posted.asset, entry).map_err(unbalanced)?;
+            self.post(state, position, transfer_posted.asset, entry)?;
         }
         Ok(())
     }
 
-    fn post(&mut self, state: &State, asset: Asset, entry: &JournalEntry) -> Result<(), String> {
+    fn post(
+        &mut self,
+        state: &State,
+        position: u64,
+        asset: Asset,
+        entry: &JournalEntry,
+    ) -> Result<(), Finding> {
+        let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
         for account in [entry.debit, entry.credit] {
             if !can_hold(state, account, asset) {
-                return Err(format!("{account:?} can't hold {asset}"));
+                return Err(unbalanced(format!("{} can't hold {asset}", ledger_account(account))));
             }
             if account == LedgerAccount::Clearing {
                 self.in_clearing.insert(asset);
             }
         }
-        let overflow = || format!("the sums of {asset} exceed 2^128 base units");
+        let overflow = || unbalanced(format!("the sums of {asset} exceed 2^128 base units"));
         let totals = self.assets.entry(asset).or_default();
         totals.debits = totals.debits.checked_add(entry.amount).ok_or_else(overflow)?;
         totals.credits = totals.credits.checked_add(entry.amount).ok_or_else(overflow)?;
@@ -162,7 +186,7 @@ impl Books {
     }
 
     /// Adds up all accounts again, and compares the sums with those of the assets.
-    pub fn check(&self, position: u64) -> Result<(), Finding> {
+    pub fn check(&self, state: &State, position: u64) -> Result<(), Finding> {
         let mut recomputed: BTreeMap<Asset, Totals> = BTreeMap::new();
         for (asset, _, totals) in self.accounts() {
             let sum = recomputed.entry(asset).or_default();
@@ -174,19 +198,21 @@ impl Books {
             };
             *sum = Totals { debits, credits };
         }
-        match recomputed.iter().find(|(_, sum)| sum.debits != sum.credits) {
-            Some((asset, sum)) => Err(Finding::at(
-                Fault::Unbalanced,
-                position,
-                format!("debits of {asset} are {}, credits {}", sum.debits, sum.credits),
-            )),
-            None if recomputed == self.assets => Ok(()),
-            None => Err(Finding::at(
-                Fault::Unbalanced,
-                position,
-                format!("accounts add up to {recomputed:?}, but the entries to {:?}", self.assets),
-            )),
-        }
+        let describe = |totals: &BTreeMap<Asset, Totals>| {
+            let parts: Vec<_> =
+                totals.iter().map(|(asset, sum)| sum.describe(state, *asset)).collect();
+            parts.join("; ")
+        };
+        let message = match recomputed.iter().find(|(_, sum)| sum.debits != sum.credits) {
+            Some((asset, sum)) => sum.describe(state, *asset),
+            None if recomputed == self.assets => return Ok(()),
+            None => format!(
+                "accounts add up to {}, but the entries to {}",
+                describe(&recomputed),
+                describe(&self.assets)
+            ),
+        };
+        Err(Finding::at(Fault::Unbalanced, position, message))
     }
 }
 

@@ -3,7 +3,8 @@
 
 use std::{fmt::Display, path::Path};
 use strongroom_domain::{
-    DecodeError, ErrorCode, Refusal, Unreadable, UnreadableEntry, audit::Violation,
+    DecodeError, ErrorCode, Refusal, State, Unreadable, UnreadableEntry, audit::Violation,
+    reason::ReasonRenderer,
 };
 use strongroom_eventlog::{ChainError, Head, export::ExportError};
 
@@ -105,6 +106,20 @@ impl Finding {
         Self::at(self.fault, entries.saturating_add(1), format!("after entry {entries}: {self}"))
     }
 
+    /// An entry breaks a rule. `state` supplies the names and token decimals for the message.
+    pub(crate) fn from_violation(violation: &Violation, state: &State) -> Self {
+        match violation {
+            Violation::Unlawful { position, refusal: Refusal { code, reason } } => {
+                let reason = ReasonRenderer::new(state).summary(reason);
+                let message = format!("entry {position} breaks a rule: {code}: {reason}");
+                Self::at(fault_of(*code), *position, message)
+            }
+            Violation::Corrupt { position, .. } | Violation::Order { position, .. } => {
+                Self::at(Fault::Violation, *position, violation.to_string())
+            }
+        }
+    }
+
     pub(crate) fn truncated(head: Head, expected: impl Display) -> Self {
         let position = head.position.get();
         let message =
@@ -166,18 +181,6 @@ impl From<UnreadableEntry> for Finding {
             | Unreadable::Spelling => Fault::Malformed,
         };
         Self::at(fault, error.position, error.to_string())
-    }
-}
-
-impl From<Violation> for Finding {
-    fn from(error: Violation) -> Self {
-        let (fault, position) = match &error {
-            Violation::Unlawful { position, refusal } => (fault_of(refusal.code), *position),
-            Violation::Corrupt { position, .. } | Violation::Order { position, .. } => {
-                (Fault::Violation, *position)
-            }
-        };
-        Self::at(fault, position, error.to_string())
     }
 }
 

@@ -17,6 +17,7 @@ use strongroom_domain::{
     Bytes, Event, KeyId, Network, Position, RecordedEvent, State, Stream, Timestamp, TransferId,
     WalletId, approval_message,
     key::{BackedUp, CosignerProven, KeyEvent},
+    reason::ReasonRenderer,
     transfer::{AttemptFound, AttemptSigned, Attempts, PartiallySigned, TransferEvent},
 };
 
@@ -142,9 +143,10 @@ fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), E
     let attempt = attempts(state, id)?.current.attempt;
     let checked = TransferContext::from_state(state, id)
         .and_then(|context| strongroom_chains::check(&context, time));
-    checked
-        .map(drop)
-        .map_err(|refusal| EventError::Attempt { attempt, reason: refusal.reason.to_string() })
+    checked.map(drop).map_err(|refusal| EventError::Attempt {
+        attempt,
+        reason: ReasonRenderer::new(state).summary(&refusal.reason),
+    })
 }
 
 /// Checks a cosigner's partial signature with its key in the descriptor.

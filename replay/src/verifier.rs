@@ -112,8 +112,8 @@ impl Verifier {
             });
         // Nothing was checked if a rule forbids the entry, so this is the first fault.
         checked?;
-        extended?;
-        self.books.check_clearing(recorded.head.position.get())?;
+        extended.map_err(|violation| Finding::from_violation(&violation, self.state()))?;
+        self.books.check_clearing(self.audited.state(), recorded.head.position.get())?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
         }
@@ -124,7 +124,7 @@ impl Verifier {
     /// Checks the end of the log.
     pub fn finish(&self) -> Result<Verdict, Finding> {
         let whole = self.chain.finish()?;
-        self.books.check(whole.entries)?;
+        self.books.check(self.state(), whole.entries)?;
         let state_digest = self.state_digest()?;
         let balances = self.books.assets().clone();
         let tokens = self.state().tokens();

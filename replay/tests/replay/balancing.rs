@@ -55,7 +55,7 @@ fn equal_debits_and_credits_are_balanced() {
     let event = posted(LTC);
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();
     books.book_and_check(&state, recorded_event(&event)).unwrap();
-    books.check(9).unwrap();
+    books.check(&state, 9).unwrap();
     assert_eq!(books.accounts().count(), 2);
 }
 
@@ -96,7 +96,7 @@ fn a_book_transfer_cannot_credit_without_a_matching_debit() {
     let event = Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();
     books.book_and_check(&state, recorded_event(&event)).unwrap();
-    let finding = books.check_clearing(9).unwrap_err();
+    let finding = books.check_clearing(&state, 9).unwrap_err();
     assert_eq!((finding.fault, finding.position), (Fault::Unbalanced, Some(9)));
-    assert!(finding.message.contains("took 0 of litecoin-regtest/ltc, but gave 5"), "{finding}");
+    assert!(finding.message.contains("took 0 LTC, but gave 0.00000005 LTC"), "{finding}");
 }

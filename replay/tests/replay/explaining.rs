@@ -100,7 +100,7 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
         ),
         (2, ["State: **rejected**", "> REJECT the following.", "is available again"]),
         (3, ["State: **expired**", "time to vote ran out", "is available again"]),
-        (4, ["State: **failed**", "no fee would do", "approvals can't be used any more"]),
+        (4, ["State: **failed**", &any_failure().to_string(), "approvals can't be used any more"]),
     ] {
         let (code, page) = explain(n);
         assert_eq!(code, 0, "{page}");

@@ -381,7 +381,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("{} it computed key {id}.", confirms(confirmed.signer))
         }
         KeyEvent::CeremonyFailed(failed) => {
-            format!("Key {id} was not created: {:?}", failed.reason)
+            format!("Key {id} was not created: {}.", narrator.reason(&failed.reason))
         }
         KeyEvent::Activated(activated) => {
             format!("Key {id} was created. Its public key is {}.", activated.public_key)
@@ -401,14 +401,16 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Signers may create the shares of epoch {} of key {id}.", approved.epoch)
         }
         KeyEvent::ChangeRetried(retried) => {
-            format!("Signers try again as epoch {}, after: {:?}", retried.epoch, retried.reason)
+            let reason = narrator.reason(&retried.reason);
+            format!("Signers try again as epoch {}, after: {reason}.", retried.epoch)
         }
         KeyEvent::EpochConfirmed(confirmed) => {
             format!("{} it has {}.", confirms(confirmed.signer), share(confirmed.epoch))
         }
         KeyEvent::ChangeFailed(failed) => format!(
-            "The shares of epoch {} were given up: {:?}\nThe previous shares still sign.",
-            failed.epoch, failed.reason
+            "The shares of epoch {} were given up: {}.\nThe previous shares still sign.",
+            failed.epoch,
+            narrator.reason(&failed.reason)
         ),
         KeyEvent::EpochAdvanced(advanced) => format!(
             "From now on the shares of epoch {} sign for key {id}. Its public key and addresses \
@@ -416,7 +418,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             advanced.epoch
         ),
         KeyEvent::Quarantined(quarantined) => with_details(
-            format!("Key {id} was quarantined: {:?}", quarantined.reason),
+            format!("Key {id} was quarantined: {}.", narrator.reason(&quarantined.reason)),
             quarantined.culprit.map(|culprit| format!("Another signer blames signer {culprit}.")),
         ),
         KeyEvent::Halted(halted) => {

@@ -2,7 +2,7 @@
 //! line says what happened, and the others give details.
 
 use strongroom_domain::{
-    Amount, Asset, Bytes, Command, State, UserId,
+    Amount, Asset, Bytes, Command, Reason, State, UserId,
     account::JournalEntry,
     approval_key::{ApprovalKey, VoteEvidence},
     freeze::FreezeEvent,
@@ -10,6 +10,7 @@ use strongroom_domain::{
     labels::LabelTarget,
     policy::{Quorum, Quorums},
     proposal::{Opened, ProposalEvent, ProposedTransfer, Subject, TransferAnomaly},
+    reason::ReasonRenderer,
 };
 use strongroom_replay::ledger_account;
 
@@ -42,6 +43,11 @@ impl Narrator<'_> {
 
     pub(super) fn quantity(self, amount: Amount, asset: Asset) -> String {
         self.governance.policy.tokens.quantity(amount, asset)
+    }
+
+    /// Renders a reason without its next step, which is of no use in a history.
+    pub(super) fn reason(self, reason: &Reason) -> String {
+        ReasonRenderer::new(self.state).summary(reason)
     }
 
     pub(super) fn journal(self, heading: String, asset: Asset, entries: &[JournalEntry]) -> String {
@@ -88,7 +94,7 @@ impl Narrator<'_> {
                 "What was approved has happened. The approvals can't be used again.".into()
             }
             ProposalEvent::Voided(voided) => {
-                format!("The approvals can't be used any more: {:?}", voided.reason)
+                format!("The approvals can't be used any more: {}.", self.reason(&voided.reason))
             }
         }
     }

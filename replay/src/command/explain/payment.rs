@@ -39,7 +39,11 @@ impl PaymentNarrator<'_> {
                 "Its signers promised never to sign its batch, so it is paid alone.".into()
             }
             TransferEvent::Refused(refused) => {
-                format!("It was refused: code {}: {}", refused.code, refused.reason)
+                format!(
+                    "It was refused: code {}: {}.",
+                    refused.code,
+                    self.narrator.reason(&refused.reason)
+                )
             }
             TransferEvent::Cleared(_) => {
                 "Every check of compliance was clear, so users were asked to approve it.".into()
@@ -53,7 +57,8 @@ impl PaymentNarrator<'_> {
             TransferEvent::ReturnAuthorized(authorized) => self.return_to_wallet(authorized),
             TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, code, reason }) => {
                 let signer = self.narrator.label_and_id(LabelTarget::Signer(*signer));
-                format!("Signer {signer} refused attempt {attempt}: code {code}: {reason:?}")
+                let reason = self.narrator.reason(reason);
+                format!("Signer {signer} refused attempt {attempt}: code {code}: {reason}.")
             }
             TransferEvent::PartiallySigned(partial) => format!(
                 "Cosigner {} of the wallet signed attempt {}.\n{VERIFIED}",
@@ -103,7 +108,8 @@ impl PaymentNarrator<'_> {
                     let signer = self.narrator.label_and_id(LabelTarget::Signer(abstention.signer));
                     format!("Signer {signer} promised that it never signed it, and never will.")
                 });
-                with_details(format!("It failed: {:?}", failed.reason), promises)
+                let reason = self.narrator.reason(&failed.reason);
+                with_details(format!("It failed: {reason}."), promises)
             }
             TransferEvent::Rejected(_) => "Its quorum rejected it.".into(),
             TransferEvent::Canceled(_) => "The user who requested it canceled it.".into(),

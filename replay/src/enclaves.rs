@@ -40,8 +40,27 @@ pub struct ProvenEnclave {
 pub enum EnclaveOutcome {
     NoProof,
     Valid(ProvenEnclave),
-    /// The reason, for each file of collateral.
-    Invalid(String),
+    Invalid(QuoteError),
+}
+
+/// Why a remote attestation is invalid. It is serialized as its message.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum QuoteError {
+    #[error("there is no collateral: add --collateral")]
+    NoCollateral,
+    /// The verifier's error for each file of collateral.
+    #[error("{}", .0.join("; "))]
+    Rejected(Vec<String>),
+    #[error("the quote is not from an SGX enclave")]
+    NotSgx,
+    #[error("the quote attests to a different message")]
+    WrongMessage,
+}
+
+impl Serialize for QuoteError {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
 }
 
 /// A `signer.reached`, and the result for its proof.
@@ -72,7 +91,7 @@ impl Collateral {
 
     /// Verifies that an SGX enclave made `quote` for `report_data`, and that it isn't in debug
     /// mode.
-    fn verify(&self, quote: &[u8], report_data: &[u8]) -> Result<ProvenEnclave, String> {
+    fn verify(&self, quote: &[u8], report_data: &[u8]) -> Result<ProvenEnclave, QuoteError> {
         // The host's operator can read and change the memory of an enclave in debug mode.
         let verifier = QuoteVerifier::new_prod().allow_debug(false);
         let mut reasons = Vec::new();
@@ -84,9 +103,9 @@ impl Collateral {
                     continue;
                 }
             };
-            let report = genuine.report.as_sgx().ok_or("it is not the proof of an SGX enclave")?;
+            let report = genuine.report.as_sgx().ok_or(QuoteError::NotSgx)?;
             if report.report_data.as_slice() != report_data {
-                return Err("the enclave made it for another message".to_owned());
+                return Err(QuoteError::WrongMessage);
             }
             return Ok(ProvenEnclave {
                 mrenclave: Digest(report.mr_enclave),
@@ -96,9 +115,9 @@ impl Collateral {
             });
         }
         if reasons.is_empty() {
-            return Err("there is no collateral: add --collateral".to_owned());
+            return Err(QuoteError::NoCollateral);
         }
-        Err(reasons.join("; "))
+        Err(QuoteError::Rejected(reasons))
     }
 
     fn outcome(&self, quote: Option<&Bytes>, message: &str) -> EnclaveOutcome {
@@ -152,7 +171,7 @@ mod tests {
     /// The place of the report data in a quote.
     const REPORT_DATA: std::ops::Range<usize> = 368..432;
 
-    fn verify_at(quote: &[u8], now_s: u64) -> Result<ProvenEnclave, String> {
+    fn verify_at(quote: &[u8], now_s: u64) -> Result<ProvenEnclave, QuoteError> {
         let collateral = Collateral::read(&[COLLATERAL], now_s).unwrap();
         collateral.verify(quote, quote.get(REPORT_DATA).unwrap())
     }
@@ -185,7 +204,6 @@ mod tests {
     fn a_real_proof_of_another_message_is_invalid() {
         let collateral = Collateral::read(&[COLLATERAL], VALID_AT_S).unwrap();
         let outcome = collateral.outcome(Some(&Bytes(QUOTE.to_vec())), "a signer's message");
-        let reason = "the enclave made it for another message".to_owned();
-        assert_eq!(outcome, EnclaveOutcome::Invalid(reason));
+        assert_eq!(outcome, EnclaveOutcome::Invalid(QuoteError::WrongMessage));
     }
 }

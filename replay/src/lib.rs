@@ -54,7 +54,7 @@ mod witnessed;
 pub use books::{Books, Totals, ledger_account};
 pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]
-pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, enclaves};
+pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, QuoteError, enclaves};
 pub use export::{ExportOptions, export_directory, export_file};
 pub use finding::{Fault, Finding};
 pub use name::{Origin, OriginError, Witnessed};

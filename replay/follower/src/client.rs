@@ -70,9 +70,8 @@ struct FeedEntry {
 
 impl Client {
     /// `url` must be the origin that the server's configuration names, without a path.
-    pub fn new(url: &str, identity: Identity) -> Result<Self, String> {
-        let http = strongroom_http::direct_builder().timeout(TIMEOUT);
-        let http = http.build().map_err(|error| error.to_string())?;
+    pub fn new(url: &str, identity: Identity) -> Result<Self, reqwest::Error> {
+        let http = strongroom_http::direct_builder().timeout(TIMEOUT).build()?;
         let url = url.trim_end_matches('/').to_owned();
         Ok(Self { http, url, identity: Arc::new(identity) })
     }

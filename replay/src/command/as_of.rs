@@ -29,7 +29,11 @@ enum Moment {
     Time(Timestamp),
 }
 
-fn parse_moment(text: &str) -> Result<Moment, &'static str> {
+#[derive(Debug, thiserror::Error)]
+#[error("expected a position from 1, or a time such as 2026-11-22T17:18:00Z")]
+struct InvalidMoment;
+
+fn parse_moment(text: &str) -> Result<Moment, InvalidMoment> {
     if let Ok(position @ 1..) = text.parse::<u64>() {
         return Ok(Moment::Position(position));
     }
@@ -38,7 +42,7 @@ fn parse_moment(text: &str) -> Result<Moment, &'static str> {
     let (seconds, fraction) = without_zone.split_once('.').unwrap_or((without_zone, ""));
     let midnight = if seconds.contains('T') { "" } else { "T00:00:00" };
     let time = format!("{seconds}{midnight}.{fraction:0<6}Z").parse();
-    time.map(Moment::Time).map_err(|_| "expected a position from 1, or 2026-11-22T17:18:00Z")
+    time.map(Moment::Time).map_err(|_| InvalidMoment)
 }
 
 impl AsOf {

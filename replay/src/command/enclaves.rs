@@ -51,7 +51,7 @@ impl Enclaves {
 fn describe(check: &EnclaveCheck) -> String {
     let outcome = match &check.outcome {
         EnclaveOutcome::NoProof => "no proof".to_owned(),
-        EnclaveOutcome::Invalid(reason) => format!("INVALID: {}", reason.escape_debug()),
+        EnclaveOutcome::Invalid(error) => format!("INVALID: {}", error.to_string().escape_debug()),
         EnclaveOutcome::Valid(ProvenEnclave { mrenclave, mrsigner, tcb_status, advisories }) => {
             let advisories = advisories.join(" ");
             format!("MRENCLAVE {mrenclave}\n  MRSIGNER {mrsigner}\n  TCB {tcb_status} {advisories}")

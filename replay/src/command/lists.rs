@@ -34,6 +34,27 @@ struct ProvenList {
     files: u64,
 }
 
+/// Why a list's file doesn't confirm what the log records.
+#[derive(Debug, thiserror::Error)]
+enum ListError {
+    #[error("this build doesn't support the list")]
+    UnknownList,
+    #[error("{}: {error}", path.display())]
+    Io { path: PathBuf, error: std::io::Error },
+    #[error(transparent)]
+    Invalid(#[from] strongroom_sanctions::InvalidFile),
+    #[error("the file has SHA-256 {0}")]
+    Hash(Digest),
+    #[error("the log records a different publication time, {0}")]
+    Published(Timestamp),
+    #[error("the file has {file} entries, but the log records {log}")]
+    EntryCount { file: usize, log: u64 },
+    #[error("address {0} is in the file, but missing from the log")]
+    OnlyInFile(Address),
+    #[error("address {0} is in the log, but missing from the file")]
+    OnlyInLog(Address),
+}
+
 impl Lists {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
         let mut lists = BTreeMap::new();
@@ -69,7 +90,7 @@ fn apply_reading(
     previous: Option<ProvenList>,
     read: &ListRead,
     directory: &Path,
-) -> Result<ProvenList, String> {
+) -> Result<ProvenList, ListError> {
     let is_same_file = previous.as_ref().is_some_and(|previous| previous.sha256 == read.sha256);
     let (mut addresses, files) =
         previous.map_or_else(Default::default, |list| (list.addresses, list.files));
@@ -91,29 +112,26 @@ fn apply_reading(
     Ok(list)
 }
 
-fn compare(list: &ProvenList, read: &ListRead, directory: &Path) -> Result<(), String> {
+fn compare(list: &ProvenList, read: &ListRead, directory: &Path) -> Result<(), ListError> {
     let name = read.list.to_string();
-    let source = strongroom_sanctions::Source::for_list(&name)
-        .ok_or("this program doesn't know the list")?;
+    let source = strongroom_sanctions::Source::for_list(&name).ok_or(ListError::UnknownList)?;
     let path = directory.join(read.sha256.to_string());
-    let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let file = source.read(&bytes).map_err(|error| error.to_string())?;
+    let bytes = std::fs::read(&path).map_err(|error| ListError::Io { path, error })?;
+    let file = source.read(&bytes)?;
     if file.sha256 != read.sha256 {
-        return Err(format!("the file has SHA-256 {}", file.sha256));
+        return Err(ListError::Hash(file.sha256));
     }
     if file.published.is_some_and(|published| published != read.published) {
-        return Err(format!("the log says that it was published at {}", read.published));
+        return Err(ListError::Published(read.published));
     }
     if u64::try_from(file.entries.len()) != Ok(read.entries) {
-        let file_entries = file.entries.len();
-        let log_entries = read.entries;
-        return Err(format!("it has {file_entries} entries, and the log says {log_entries}"));
+        return Err(ListError::EntryCount { file: file.entries.len(), log: read.entries });
     }
     let file_addresses = file.addresses();
     let difference = file_addresses.symmetric_difference(&list.addresses).next();
-    difference.map_or(Ok(()), |address| {
-        let (listed_in, missing_in) =
-            if file_addresses.contains(address) { ("file", "log") } else { ("log", "file") };
-        Err(format!("only the {listed_in} names {address}, and not the {missing_in}"))
-    })
+    match difference.cloned() {
+        None => Ok(()),
+        Some(address) if file_addresses.contains(&address) => Err(ListError::OnlyInFile(address)),
+        Some(address) => Err(ListError::OnlyInLog(address)),
+    }
 }

@@ -45,6 +45,23 @@ pub(crate) struct HashedFile {
     pub(crate) sha256: Digest,
 }
 
+/// Why a manifest can't be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ManifestError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("the format is {0}, but this release reads `{FORMAT}`")]
+    Format(serde_json::Value),
+    #[error(
+        "expected a segment `{}` that begins with entry {next}, but found `{file}` with entries \
+         {first} to {last}",
+        file_name(*next, "jsonl")
+    )]
+    UnexpectedSegment { next: u64, file: String, first: u64, last: u64 },
+    #[error("the manifest declares {declared} entries, but its segments have {actual}")]
+    EntryCount { declared: u64, actual: u64 },
+}
+
 /// The name of the file that begins with entry `first`.
 pub(super) fn file_name(first: u64, extension: &str) -> String {
     format!("entries-{first:012}.{extension}")
@@ -52,42 +69,38 @@ pub(super) fn file_name(first: u64, extension: &str) -> String {
 
 impl Manifest {
     /// Reads the format first, so that a newer manifest isn't reported as a corrupt one.
-    pub(super) fn parse(text: &[u8]) -> Result<Self, String> {
-        let json: serde_json::Value =
-            serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    pub(super) fn parse(text: &[u8]) -> Result<Self, ManifestError> {
+        let json: serde_json::Value = serde_json::from_slice(text)?;
         if let Some(format) = json.get("format").filter(|format| *format != FORMAT) {
-            return Err(format!("the format is {format}, but this release reads `{FORMAT}`"));
+            return Err(ManifestError::Format(format.clone()));
         }
-        let manifest: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        let manifest: Self = serde_json::from_slice(text)?;
         manifest.check_segments()?;
         Ok(manifest)
     }
 
     /// Checks that the segments have the expected names and no gaps.
-    fn check_segments(&self) -> Result<(), String> {
+    fn check_segments(&self) -> Result<(), ManifestError> {
         let mut next = 1;
         for segment in &self.segments {
             let parquet = segment.parquet.as_ref();
             let has_expected_names = segment.file == file_name(next, "jsonl")
                 && parquet.is_none_or(|table| table.file == file_name(next, "parquet"));
             if segment.first != next || segment.last < next || !has_expected_names {
-                return Err(format!(
-                    "expected a segment `{}` that begins with entry {next}, but found `{}` with \
-                     entries {} to {}",
-                    file_name(next, "jsonl"),
-                    segment.file,
-                    segment.first,
-                    segment.last
-                ));
+                return Err(ManifestError::UnexpectedSegment {
+                    next,
+                    file: segment.file.clone(),
+                    first: segment.first,
+                    last: segment.last,
+                });
             }
             next = segment.last.saturating_add(1);
         }
         if self.last.checked_add(1) != Some(next) {
-            return Err(format!(
-                "the manifest says that it has {} entries, but its segments have {}",
-                self.last,
-                next.saturating_sub(1)
-            ));
+            return Err(ManifestError::EntryCount {
+                declared: self.last,
+                actual: next.saturating_sub(1),
+            });
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl Segments {
         let text = fs::read(&path).map_err(|error| {
             refuse(format!("{error}: without a manifest the export is not finished"))
         })?;
-        let manifest = Manifest::parse(&text).map_err(refuse)?;
+        let manifest = Manifest::parse(&text).map_err(|error| refuse(error.to_string()))?;
         let directory = directory.to_owned();
         Ok(Self { directory, manifest, index: 0, reader: None, entries: 0, leaf: Digest::ZERO })
     }

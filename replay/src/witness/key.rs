@@ -30,13 +30,14 @@ impl WitnessKind {
         }
     }
 
-    fn key(self, name: &str, seed: &[u8; SEED_BYTES]) -> Result<WitnessKey, String> {
-        let name = KeyName::new(name).map_err(|error| error.to_string())?;
+    /// `path` is the key's file, which an error names.
+    fn key(self, path: &Path, name: &str, seed: &[u8; SEED_BYTES]) -> Result<WitnessKey, Finding> {
+        let name = KeyName::new(name).map_err(|error| Finding::io(path, error))?;
         let key = match self {
             Self::Ed25519 => WitnessKey::ed25519(name, seed),
             Self::MlDsa44 => WitnessKey::ml_dsa_44(name, seed),
         };
-        key.map_err(|error| error.to_string())
+        key.map_err(|error| Finding::io(path, error))
     }
 }
 
@@ -48,7 +49,7 @@ pub fn create_witness_key(
 ) -> Result<VerifierKey, Finding> {
     let mut seed = Zeroizing::new([0; SEED_BYTES]);
     OsRng.fill_bytes(seed.as_mut());
-    let key = kind.key(name, &seed).map_err(|error| Finding::io(path, error))?;
+    let key = kind.key(path, name, &seed)?;
     let line = key_line(kind, name, &seed);
     let written = write_durably(path, line.as_bytes(), IfExists::Keep);
     written.map_err(|error| Finding::io(path, error))?;
@@ -77,7 +78,7 @@ pub fn read_witness_key(path: &Path) -> Result<WitnessKey, Finding> {
     let [FORMAT, kind, name, seed] = words[..] else { return Err(refuse()) };
     let kind = WitnessKind::from_str(kind, false).map_err(|_| refuse())?;
     let seed = unhex(seed).ok_or_else(refuse)?;
-    kind.key(name, &seed).map_err(|error| Finding::io(path, error))
+    kind.key(path, name, &seed)
 }
 
 fn unhex(text: &str) -> Option<Zeroizing<[u8; SEED_BYTES]>> {

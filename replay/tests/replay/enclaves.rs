@@ -27,7 +27,9 @@ async fn verify_says_that_it_left_proofs_unverified() {
 #[cfg(feature = "enclaves")]
 #[test]
 fn an_invalid_proof_doesnt_stop_the_others() {
-    use strongroom_replay::{Collateral, EnclaveOutcome, Expected, Fault, Source, enclaves};
+    use strongroom_replay::{
+        Collateral, EnclaveOutcome, Expected, Fault, QuoteError, Source, enclaves,
+    };
 
     let dir = tokio::runtime::Runtime::new().unwrap().block_on(write_log());
     let log = dir.log.to_str().unwrap();
@@ -38,8 +40,7 @@ fn an_invalid_proof_doesnt_stop_the_others() {
     let checks = enclaves(&collateral, source, Expected::default()).unwrap();
     assert!(matches!(checks[0].outcome, EnclaveOutcome::Invalid(_)));
     assert_eq!(checks[1].outcome, EnclaveOutcome::NoProof);
-    let reason = "the enclave made it for another message".to_owned();
-    assert_eq!(checks[2].outcome, EnclaveOutcome::Invalid(reason));
+    assert_eq!(checks[2].outcome, EnclaveOutcome::Invalid(QuoteError::WrongMessage));
 
     let (code, text) = run(&["enclaves", log, "--collateral", file]);
     assert_eq!(code, i32::from(Fault::BadEnclave.exit_code()), "{text}");

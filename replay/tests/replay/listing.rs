@@ -75,7 +75,7 @@ async fn an_auditor_derives_listed_addresses_again_from_the_files() {
     dir.update(&ledger).await;
     let (exit_code, output) = derive();
     assert_eq!(exit_code, i32::from(Fault::BadList.exit_code()), "{output}");
-    assert!(output.contains("only the file names"), "{output}");
+    assert!(output.contains("missing from the log"), "{output}");
 }
 
 /// The compliance server admits a client because of this record.

@@ -14,7 +14,7 @@ use custody::CustodyStory;
 use narrator::Narrator;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use strongroom_domain::{Digest, Event, Head, RecordedEvent, State, Stream, Timestamp};
+use strongroom_domain::{Digest, Event, Head, RecordedEvent, State, Stream, TextError, Timestamp};
 use strongroom_eventlog::TreeHead;
 use strongroom_replay::{Fault, Finding};
 use transfer::TransferStory;
@@ -28,12 +28,12 @@ pub(crate) struct Explain {
     log: PinnedLog,
 }
 
-fn parse_subject(text: &str) -> Result<Stream, String> {
+fn parse_subject(text: &str) -> Result<Stream, TextError> {
     match text.parse() {
         Ok(
             stream @ (Stream::Key(_) | Stream::Signer(_) | Stream::Wallet(_) | Stream::Transfer(_)),
         ) => Ok(stream),
-        _ => text.parse().map(Stream::Transfer).map_err(|error| error.to_string()),
+        _ => text.parse().map(Stream::Transfer),
     }
 }
 

@@ -145,7 +145,7 @@ fn a_rule_for_observers_names_no_clients_or_destinations() {
         let exchange = "[[destination]]\nlabel = \"exchange\"\nnetwork = \"ethereum-dev\"\n\
                         address = \"0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359\"";
         let error = read(&format!("{OBSERVED}{scope}\n{exchange}\n"), 1).unwrap_err();
-        assert!(error.to_string().contains("observers look at wallets"), "{error}");
+        assert!(error.to_string().contains("must apply to whole wallets"), "{error}");
     }
 }
 
@@ -156,9 +156,9 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         ("permit = true", "no `id`"),
         ("id = \"a\"", "exactly one effect"),
         ("id = \"a\"\npermit = true\nforbid = true", "exactly one effect"),
-        ("id = \"a\"\npermit = false", "says nothing"),
+        ("id = \"a\"\npermit = false", "has no effect"),
         ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
-        ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),
+        ("id = \"a\"\ndelay = \"1.5h\"", "not a duration"),
         ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
         ("id = \"a\"\nmax-fee = { max = \"10.00 usd\" }", "not an amount of an asset"),
         (
@@ -167,7 +167,7 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         ),
         (
             "id = \"a\"\ntiers = { tiers = [{ up-to = \"1\", require = [] }] }",
-            "write either `asset",
+            "exactly one of `asset",
         ),
     ] {
         let error = read(&format!("{head}[[rule]]\n{rule}\n"), 1).unwrap_err().to_string();

@@ -4,8 +4,12 @@
 //! They configure how the compliance server and the screening decisions work. Which checks a given
 //! transfer needs is determined by the policy's rules instead.
 
-use super::{Label, MAX_WAIT_S, check::invalid, tighten::refuse_loosening};
-use crate::{Refusal, counterparties::is_country, subjects::Purpose, text::named_enum};
+use super::{
+    Label, MAX_WAIT_S,
+    check::{duration_in, invalid},
+    tighten::refuse_loosening,
+};
+use crate::{Refusal, counterparties::is_country, reasons, subjects::Purpose, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,34 +122,30 @@ impl ComplianceRules {
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let ListRules { need, max_age_s, names_at } = &self.lists;
         if let Some(list) = need.iter().find(|list| !list.is_id()) {
-            return invalid(format!("the list `{list}` must have 1 to 40 of a-z, 0-9 and -"));
+            return invalid(reasons::required_list_name_invalid(list));
         }
-        if !(3_600..=MAX_WAIT_S).contains(max_age_s) {
-            return invalid(
-                "lists: max_age_s must be between 3600 (an hour) and 2592000 (30 days)",
-            );
-        }
+        duration_in("compliance.lists.max_age", *max_age_s, 3_600..=MAX_WAIT_S)?;
         if !(50..=100).contains(names_at) {
-            return invalid("lists: names_at must be between 50 and 100 per cent");
+            return invalid(reasons::name_match_threshold_invalid());
         }
         if self.sample == Some(0) {
-            return invalid("sample: one in 0 can't be reviewed");
+            return invalid(reasons::zero_review_sample());
         }
         if let Some(TravelRules { proof_days, near, overdue, .. }) = &self.travel_rule {
             if !(1..=366).contains(proof_days) {
-                return invalid("travel rule: proof_days must be between 1 and 366");
+                return invalid(reasons::proof_days_out_of_range());
             }
             if near.iter().any(|country| !is_country(&country.to_string())) {
-                return invalid("travel rule: countries have two capital letters, such as AT");
+                return invalid(reasons::near_country_invalid());
             }
             if *overdue == ScreeningOutcome::Clear {
-                return invalid("travel rule: what nobody has responded to can't be clear");
+                return invalid(reasons::overdue_outcome_is_clear());
             }
         }
         let Some(ClientRules { classes, .. }) = &self.clients else { return Ok(()) };
         let is_twice = |class: &Label| classes.iter().filter(|other| *other == class).count() > 1;
         if classes.is_empty() || classes.iter().any(|class| !class.is_id() || is_twice(class)) {
-            return invalid("clients: name each class once, with 1 to 40 of a-z, 0-9 and -");
+            return invalid(reasons::client_classes_invalid());
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ pub struct Label(String);
 /// The error for a string that is not a valid [`Label`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "`{}` can't be a label: use 1 to 200 characters, single spaces between words, and nothing that humans can't see",
+    "`{}` is not a valid label: use 1 to 200 visible characters, with single spaces between words",
     .0.escape_debug()
 )]
 pub struct LabelError(String);

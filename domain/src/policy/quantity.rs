@@ -17,7 +17,7 @@ pub enum QuantityError {
     Decimal { text: String, places: u8 },
     /// The unit is missing or not recognized.
     #[error(
-        "`{0}` has no unit: write `<quantity> <network>/<symbol>`, `<value> <currency>` or `<count> transfers`"
+        "`{0}` has no valid unit: expected `<quantity> <network>/<symbol>`, `<value> <currency>` or `<count> transfers`"
     )]
     Unit(String),
     /// The policy doesn't define the token, so its decimal places are unknown.
@@ -30,20 +30,23 @@ pub enum QuantityError {
     Currency { text: String, currency: Label },
     /// An approval requirement doesn't have the form `<count> of <group>`.
     #[error(
-        "`{0}` doesn't say who must approve: write `<count> of <group>`, such as `2 of treasury`"
+        "`{0}` is not an approval requirement: expected `<count> of <group>`, such as `2 of treasury`"
     )]
     Requirement(String),
-    /// The parameter isn't what the rule expects, which `wanted` describes.
-    #[error("`{text}` is not {wanted}")]
-    Other { text: String, wanted: &'static str },
+    /// The parameter is of the wrong kind for the rule.
+    #[error("`{text}` is not {expected}")]
+    Unexpected { text: String, expected: &'static str },
+    /// A `tiers` rule specifies neither or both of its possible units.
+    #[error("`tiers` requires exactly one of `asset = \"…\"` and `by_value = true`")]
+    TierMeasure,
     /// A rule without parameters is set to `false`.
-    #[error("`{0} = false` says nothing, so remove the rule")]
+    #[error("`{0} = false` has no effect: to disable a rule, remove it")]
     Off(&'static str),
 }
 
 impl QuantityError {
-    pub(super) fn wanted(text: &str, wanted: &'static str) -> Self {
-        Self::Other { text: text.to_owned(), wanted }
+    pub(super) fn expected(text: &str, expected: &'static str) -> Self {
+        Self::Unexpected { text: text.to_owned(), expected }
     }
 }
 
@@ -58,8 +61,8 @@ impl VelocityLimit {
         let (number, unit) = text.split_once(' ').ok_or_else(unknown)?;
         if unit == "transfers" {
             let transfers = u32::try_from(parse_amount(number, 0)?.units());
-            let wanted = "a number of transfers below 2^32";
-            let transfers = transfers.map_err(|_| QuantityError::wanted(text, wanted))?;
+            let expected = "a number of transfers below 2^32";
+            let transfers = transfers.map_err(|_| QuantityError::expected(text, expected))?;
             return Ok(Self::Count { transfers });
         }
         if let Ok(asset) = unit.parse::<Asset>() {
@@ -112,7 +115,7 @@ pub(super) fn read_asset_amount(
     match VelocityLimit::read(text, policy)? {
         VelocityLimit::Amount { asset, units } => Ok((asset, units)),
         VelocityLimit::Value { .. } | VelocityLimit::Count { .. } => {
-            Err(QuantityError::wanted(text, "an amount of an asset"))
+            Err(QuantityError::expected(text, "an amount of an asset"))
         }
     }
 }
@@ -195,7 +198,7 @@ mod tests {
             assert!(matches!(read(wrong), Err(QuantityError::Unit(_))), "{wrong}");
         }
         let wrong = read("5 polygon/usdc");
-        assert!(matches!(wrong, Err(QuantityError::Token(_))), "nobody says what one is");
+        assert!(matches!(wrong, Err(QuantityError::Token(_))), "its decimals are unknown");
         for wrong in ["-1", "1.", ".5", "1e3", "+1", "1_000", ""] {
             assert!(parse_amount(wrong, 8).is_err(), "{wrong}");
         }

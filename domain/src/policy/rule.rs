@@ -71,7 +71,9 @@ impl Threshold {
         match VelocityLimit::read(text, policy)? {
             VelocityLimit::Amount { asset, units } => Ok(Self::Amount { asset, units }),
             VelocityLimit::Value { minor_units } => Ok(Self::Value { minor_units }),
-            VelocityLimit::Count { .. } => Err(QuantityError::wanted(text, "an amount or a value")),
+            VelocityLimit::Count { .. } => {
+                Err(QuantityError::expected(text, "an amount or a value"))
+            }
         }
     }
 }

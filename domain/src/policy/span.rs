@@ -28,7 +28,7 @@ impl TryFrom<String> for TimeSpan {
         }
         seconds.map(Self).ok_or_else(|| {
             TextError(format!(
-                "`{text}` is not a length of time: write whole days, hours, minutes and seconds, such as `24h` or `1d 12h`"
+                "`{text}` is not a duration: expected whole days, hours, minutes and seconds, such as `24h` or `1d 12h`"
             ))
         })
     }
@@ -61,7 +61,7 @@ mod tests {
     use super::TimeSpan;
 
     #[test]
-    fn a_length_of_time_is_read_and_written() {
+    fn a_duration_is_parsed_and_formatted() {
         for (text, seconds) in [("0s", 0), ("90s", 90), ("24h", 86_400), ("1d 12h", 129_600)] {
             assert_eq!(
                 TimeSpan::try_from(text.to_owned()).map(|span| span.0),
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_about_a_length_of_time_says_what_would_be_right() {
+    fn a_malformed_duration_is_rejected() {
         for wrong in ["", "24", "h", "1.5h", "-1h", "12h 1d", "1h  1m", "99999999999999999999s"] {
             assert!(TimeSpan::try_from(wrong.to_owned()).is_err(), "{wrong}");
         }

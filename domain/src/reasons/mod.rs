@@ -28,6 +28,7 @@ catalog! {
     key,
     outcomes,
     planning,
+    policy_validation,
     policy_verdicts,
     price,
     reserves,

@@ -21,6 +21,7 @@ use strongroom_domain::{
     call::{Call, Function, TemplateError, ValueType},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
+    reason::ReasonParam,
     reasons,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
 };
@@ -271,10 +272,8 @@ fn a_policy_cannot_allowlist_functions_that_evade_its_limits() {
     {
         let proposal = propose(&ledger, POLICY, |policy| policy.destinations.push(destination));
         let refusal = ledger.execute(proposal).unwrap_err();
-        assert!(
-            refusal.code == ErrorCode::PolicyInvalid && refusal.reason.starts_with("new"),
-            "{refusal}"
-        );
+        assert_eq!(refusal.code, ErrorCode::PolicyInvalid);
+        assert_eq!(refusal.reason.param("label"), Some(&ReasonParam::Text("new".to_owned())));
     }
 }
 

@@ -9,11 +9,11 @@
 
 use super::{
     Destination, EffectKind, GasStation, OfflineSessionLimits, Policy, PolicyRule, PriceSource,
-    Requirement, Scope, Threshold,
+    Requirement, Scope, Threshold, TimeSpan,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Refusal, Token, approval_message};
-use std::collections::BTreeSet;
+use crate::{Asset, ErrorCode, Network, Reason, Refusal, Token, approval_message, reasons};
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 #[cfg(test)]
 mod tests;
@@ -33,7 +33,7 @@ const MAX_TOKENS: usize = 1_000;
 /// With more decimals, one whole unit would exceed 2^128 base units.
 const MAX_DECIMALS: u8 = 38;
 
-pub(super) fn invalid<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+pub(super) fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::PolicyInvalid.refuse(reason)
 }
 
@@ -48,26 +48,22 @@ impl Policy {
         self.check_length()?;
         self.check_settings()?;
         if self.rules.len() > MAX_RULES {
-            return invalid(format!("a policy has {MAX_RULES} rules at most"));
+            return invalid(reasons::too_many_policy_rules(MAX_RULES));
         }
         let matches = self.label_matcher();
         let mut ids = BTreeSet::new();
         for rule in &self.rules {
             if !ids.insert(&rule.id) {
-                return invalid(format!("two rules are called {}", rule.id));
+                return invalid(reasons::duplicate_rule_id(&rule.id));
             }
             // A rule with an unmatched label looks like a safeguard but never applies.
             if let Some(label) =
                 rule.scope.destinations.iter().find(|label| !matches(&rule.scope, label))
             {
-                return invalid(format!(
-                    "rule {}: no destination on its networks has the label `{label}`: correct the label, or \
-                     remove it from the rule",
-                    rule.id
-                ));
+                return invalid(reasons::rule_destination_unknown(&rule.id, label));
             }
-            self.check_rule(rule).map_err(|Refusal { code: kind, reason }| {
-                Refusal::new(kind, format!("rule {}: {reason}", rule.id))
+            self.check_rule(rule).map_err(|Refusal { code, reason }| {
+                Refusal::new(code, reasons::policy_rule_invalid(&rule.id, reason))
             })?;
         }
         self.check_book_transfers()?;
@@ -79,12 +75,10 @@ impl Policy {
     fn check_functions(&self) -> Result<(), Refusal> {
         for Destination { network, address, label, calls } in self.contracts() {
             if !network.has_calls() || address.is_any() {
-                return invalid(format!(
-                    "{label}: only a single contract on an EVM network can have calls"
-                ));
+                return invalid(reasons::destination_cannot_have_calls(label));
             }
             if calls.iter().collect::<BTreeSet<_>>().len() != calls.len() {
-                return invalid(format!("{label} has the same function twice"));
+                return invalid(reasons::duplicate_allowlisted_function(label));
             }
             // Revocations are exempt only for fungible tokens. On an NFT collection, `approve` with
             // 0 would give away token ID 0.
@@ -93,7 +87,11 @@ impl Policy {
                 calls.iter().filter(|function| !(is_fungible && function.is_revocation()))
             {
                 if let Err(reason) = function.check_admissible(*network, &self.tokens) {
-                    return invalid(format!("{label} can't have `{function}`: {reason}"));
+                    return invalid(reasons::allowlisted_function_invalid(
+                        label,
+                        &function.to_string(),
+                        reason,
+                    ));
                 }
             }
         }
@@ -102,12 +100,13 @@ impl Policy {
 
     fn check_book_transfers(&self) -> Result<(), Refusal> {
         check_requirements(&self.book_transfers).map_err(|Refusal { code, reason }| {
-            Refusal::new(code, format!("book-transfers: {reason}"))
+            Refusal::new(code, reasons::book_transfer_quorum_invalid(reason))
         })?;
         if self.book_transfers.is_empty() || is_quorum(&self.book_transfers) {
             return Ok(());
         }
-        invalid("book-transfers: two or more must approve")
+        let approvals = self.book_transfers.iter().map(|required| usize::from(required.approvals));
+        invalid(reasons::book_transfer_quorum_invalid(reasons::quorum_too_small(approvals.sum())))
     }
 
     /// Refuses a policy that is too large for a log entry, before approvers are asked to vote on
@@ -117,11 +116,11 @@ impl Policy {
         if bytes <= MAX_BYTES {
             return Ok(());
         }
-        invalid(format!(
-            "it has {bytes} bytes in the log, and {MAX_BYTES} is the limit: remove some of its {} destinations \
-             and {} rules",
+        invalid(reasons::policy_too_large(
+            bytes,
+            MAX_BYTES,
             self.destinations.len(),
-            self.rules.len()
+            self.rules.len(),
         ))
     }
 
@@ -133,11 +132,7 @@ impl Policy {
         {
             let network_scope = Scope { networks: [*network].into(), ..Scope::default() };
             if !self.limits(&network_scope, None) {
-                return invalid(format!(
-                    "the allowlist has `any` on {network}, so a `velocity` rule must limit the amount \
-                     or the value of all transfers there within an hour or more, for each wallet or for all \
-                     together"
-                ));
+                return invalid(reasons::any_destination_unlimited(*network));
             }
         }
         Ok(())
@@ -149,18 +144,15 @@ impl Policy {
         let mut labels = BTreeSet::new();
         for destination in &self.destinations {
             if !places.insert((destination.network, &destination.address)) {
-                return invalid(format!("{} is on the allowlist twice", destination.address));
+                return invalid(reasons::duplicate_allowlist_address(&destination.address));
             }
             if destination.label.is_reserved() {
-                return invalid(format!(
-                    "the label `{}` is reserved, so approvers would misread it: choose another",
-                    destination.label
-                ));
+                return invalid(reasons::destination_label_reserved(&destination.label));
             }
             if !labels.insert((destination.network, &destination.label)) {
                 let label = &destination.label;
                 let network = destination.network;
-                return invalid(format!("two destinations on {network} are called {label}"));
+                return invalid(reasons::duplicate_destination_label(network, label));
             }
         }
         Ok(())
@@ -170,104 +162,81 @@ impl Policy {
     fn check_settings(&self) -> Result<(), Refusal> {
         self.check_allowlist()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
-            return invalid("a network's confirmations must be at least 1");
+            return invalid(reasons::zero_confirmations());
         }
         let finalizes_too_early = |(network, blocks): (&Network, &u32)| {
             self.confirmations.get(network).is_none_or(|confirmations| blocks < confirmations)
         };
         if self.finalized_after.iter().any(finalizes_too_early) {
-            return invalid("finalized_after must be at least a network's confirmations");
+            return invalid(reasons::finalized_before_confirmed());
         }
         // A replaced Lightning gate numbers its events from 1 again. That would look like a reorg
         // to anything still waiting for a second block.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
-            return invalid(
-                "payments on a node of the institution's own are confirmed at once: its network's \
-                 confirmations and finalized_after can only be 1",
-            );
+            return invalid(reasons::lightning_confirmations_not_one());
         }
         self.check_tokens()?;
         if self.gas_station.values().any(|gas_station| {
             gas_station.max_fee.is_zero() || gas_station.max_fee > gas_station.per_day
         }) {
-            return invalid("gas-station: max-fee must be at least 1, and at most per-day");
+            return invalid(reasons::gas_station_limits_invalid());
         }
         let is_elsewhere = |(network, gas_station): (&Network, &GasStation)| {
             gas_station.node.is_some() && !network.has_own_node()
         };
         if self.gas_station.iter().any(is_elsewhere) {
-            return invalid(
-                "gas-station: wallets on this network are with no node of the institution's own",
-            );
+            return invalid(reasons::gas_station_node_unsupported());
         }
-        if !(60..=MAX_WAIT_S).contains(&self.proposal_lifetime_s) {
-            return invalid("proposal_lifetime_s must be between 60 and 2592000 (30 days)");
-        }
+        duration_in("proposals_stay_open", self.proposal_lifetime_s, 60..=MAX_WAIT_S)?;
         if self.reserves_every_s.is_some_and(|every| every < MIN_EPOCH_S) {
-            return invalid("reserves_every_s must be at least 3600 (an hour)");
+            return invalid(reasons::reserves_interval_too_short(TimeSpan(MIN_EPOCH_S)));
         }
         let OfflineSessionLimits { max_age_s, transfer_lifetime_s } = self.offline_sessions();
-        if !(3_600..=604_800).contains(&max_age_s) {
-            return invalid(
-                "offline_sessions' max_age_s must be between 3600 (an hour) and 604800 (7 days)",
-            );
-        }
-        if !(60..=MAX_WAIT_S).contains(&transfer_lifetime_s) {
-            return invalid(
-                "offline_sessions' transfer_lifetime_s must be between 60 and 2592000 (30 days)",
-            );
-        }
+        duration_in("offline_sessions.max_age", max_age_s, 3_600..=604_800)?;
+        duration_in("offline_sessions.transfers_stay_open", transfer_lifetime_s, 60..=MAX_WAIT_S)?;
         if let Some(rules) = &self.compliance {
             rules.check()?;
         }
         if let Some(PriceSource { key, max_age_s, currency }) = &self.prices {
             if !currency.is_id() {
-                return invalid(format!("prices can't be in `{currency}`: write it as usd"));
+                return invalid(reasons::price_currency_invalid(currency));
             }
             if !approval_message::is_public_key(key) {
-                return invalid(format!(
-                    "the price source's key {key} isn't an Ed25519 public key"
-                ));
+                return invalid(reasons::price_source_key_invalid(&key.to_string()));
             }
-            if !(1..=MAX_PRICE_S).contains(max_age_s) {
-                return invalid("prices' max_age_s must be between 1 and 604800 (7 days)");
-            }
+            duration_in("prices.max_age", *max_age_s, 1..=MAX_PRICE_S)?;
         }
         Ok(())
     }
 
     fn check_tokens(&self) -> Result<(), Refusal> {
         if self.tokens.0.len() > MAX_TOKENS {
-            return invalid(format!("a policy has {MAX_TOKENS} tokens at most"));
+            return invalid(reasons::too_many_policy_tokens(MAX_TOKENS));
         }
         let mut contracts = BTreeSet::new();
         for (asset, token) in &self.tokens.0 {
             if asset.is_native() {
-                return invalid(format!("{asset} is the network's native asset, not a token"));
+                return invalid(reasons::token_is_native_asset(*asset));
             }
             if asset.item().is_some() {
                 let collection = asset.without_item();
-                return invalid(format!(
-                    "{asset} is one item: admit the whole collection {collection}"
-                ));
+                return invalid(reasons::policy_names_single_nft(*asset, collection));
             }
             if token.id.is_collection() && token.decimals != 0 {
-                return invalid(format!(
-                    "{asset} has no decimals: nobody can have part of an item"
-                ));
+                return invalid(reasons::collection_has_decimals(*asset));
             }
             // Compare in lowercase, because addresses that differ only in case can be the same
             // contract.
             let contract = token.id.contract().as_str().to_ascii_lowercase();
             if !contracts.insert((asset.network(), contract)) {
-                return invalid(format!("{asset} has the contract of another token"));
+                return invalid(reasons::duplicate_token_contract(*asset));
             }
             if token.decimals > MAX_DECIMALS {
-                return invalid(format!("{asset} may have at most {MAX_DECIMALS} decimals"));
+                return invalid(reasons::too_many_token_decimals(*asset, MAX_DECIMALS));
             }
             if token.min_sweep.is_zero() {
-                return invalid(format!("{asset} needs a min_sweep of at least 1"));
+                return invalid(reasons::zero_min_sweep(*asset));
             }
         }
         Ok(())
@@ -282,10 +251,7 @@ impl Policy {
         };
         match old.tokens.0.iter().find(|token| !is_kept(token)) {
             None => Ok(()),
-            Some((asset, was)) => invalid(format!(
-                "{asset} must stay {} with {} decimals: a token can be closed, but not changed",
-                was.id, was.decimals
-            )),
+            Some((asset, was)) => invalid(reasons::token_redefined(*asset, &was.id, was.decimals)),
         }
     }
 
@@ -296,7 +262,7 @@ impl Policy {
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());
         let classes = clients.map(|rules| rules.classes.as_slice()).unwrap_or_default();
         if let Some(class) = scope.classes.iter().find(|class| !classes.contains(class)) {
-            return invalid(format!("`compliance.clients` has no class `{class}`"));
+            return invalid(reasons::rule_class_unknown(class));
         }
         let is_permit = effect.kind() == EffectKind::Permit;
         // From the lowest class up, the classes in scope must come first for a restriction, and
@@ -304,27 +270,26 @@ impl Policy {
         if classes.is_sorted_by_key(|class| scope.classes.contains(class) == is_permit) {
             return Ok(());
         }
-        let others = if is_permit { "higher" } else { "lower" };
-        invalid(format!(
-            "it must apply to all {others} classes of clients too, so that nobody gains by a lower class"
-        ))
+        invalid(if is_permit {
+            reasons::permit_omits_higher_classes()
+        } else {
+            reasons::rule_omits_lower_classes()
+        })
     }
 
     fn check_rule(&self, rule: &PolicyRule) -> Result<(), Refusal> {
         if !rule.id.is_id() {
-            return invalid("its id must have 1 to 40 of a-z, 0-9 and -");
+            return invalid(reasons::identifier_invalid(&rule.id));
         }
         if super::evaluate::BUILT_IN_RULES
             .iter()
             .any(|kind| String::from(rule.id.clone()) == kind.id())
         {
-            return invalid("its id belongs to a built-in rule: choose another one");
+            return invalid(reasons::rule_id_reserved());
         }
         match rule.scope.over {
             Some(_) if rule.effect.kind() == EffectKind::Permit => {
-                return invalid(
-                    "a permit can't have `over`, because it would forbid small amounts",
-                );
+                return invalid(reasons::permit_has_threshold());
             }
             Some(Threshold::Value { .. }) => self.require_price_source()?,
             Some(Threshold::Amount { asset, .. }) => self.require_decimals(asset)?,
@@ -345,7 +310,7 @@ impl Policy {
         match self.tokens.decimals(asset) {
             Some(_) if asset.item().is_some() => refuse_item(asset),
             Some(_) => Ok(()),
-            None => invalid(format!("it has an amount of {asset}, which isn't in `tokens`")),
+            None => invalid(reasons::rule_token_unknown(asset)),
         }
     }
 
@@ -353,7 +318,7 @@ impl Policy {
     pub(super) fn require_price_source(&self) -> Result<(), Refusal> {
         match self.prices {
             Some(_) => Ok(()),
-            None => invalid("it looks at values, so the policy must name a price source"),
+            None => invalid(reasons::no_price_source()),
         }
     }
 
@@ -369,16 +334,23 @@ impl Policy {
 /// Refuses a rule about a single NFT. It would never apply, because evaluation matches whole
 /// collections.
 fn refuse_item(item: Asset) -> Result<(), Refusal> {
-    invalid(format!(
-        "it is about {item}: rules are about whole collections, so name {}",
-        item.without_item()
-    ))
+    invalid(reasons::policy_names_single_nft(item, item.without_item()))
 }
 
-/// Checks that the duration setting `name` does not exceed [`MAX_WAIT_S`].
-pub(super) fn wait(name: &str, seconds: u64) -> Result<(), Refusal> {
-    if seconds <= MAX_WAIT_S {
+/// Checks that a duration is within `range`. `setting` is its key in a policy file.
+pub(super) fn duration_in(
+    setting: &str,
+    seconds: u64,
+    range: RangeInclusive<u64>,
+) -> Result<(), Refusal> {
+    if range.contains(&seconds) {
         return Ok(());
     }
-    invalid(format!("{name} must be 2592000 (30 days) at most"))
+    let (min, max) = range.into_inner();
+    invalid(reasons::duration_out_of_range(
+        setting,
+        TimeSpan(seconds),
+        TimeSpan(min),
+        TimeSpan(max),
+    ))
 }

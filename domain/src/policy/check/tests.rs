@@ -6,6 +6,7 @@
 use crate::{
     Amount, ErrorCode,
     policy::{tests::inputs::*, *},
+    reason::ReasonParam,
 };
 
 /// A valid Ed25519 public key (RFC 8032, section 7.1, test 1).
@@ -62,10 +63,12 @@ fn a_policy_too_large_for_a_log_entry_is_refused() {
             label: label(&format!("payee-{n}")),
             calls: Vec::new(),
         }));
-        policy.check().map_err(|refusal| refusal.reason.to_string())
+        policy.check().map_err(|refusal| refusal.reason)
     };
     assert_eq!(with(8_000), Ok(()));
-    assert!(with(12_000).is_err_and(|reason| reason.contains("1000000 is the limit")));
+    let reason = with(12_000).unwrap_err();
+    assert_eq!(reason.code(), "policy_too_large");
+    assert_eq!(reason.param("max_bytes"), Some(&ReasonParam::Number(1_000_000)));
 }
 
 #[test]

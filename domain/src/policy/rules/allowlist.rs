@@ -63,7 +63,7 @@ impl RuleKind for Allowlist {
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
-        check::wait("cooling_off_s", self.cooling_off_s)
+        check::duration_in("cooling_off", self.cooling_off_s, 0..=MAX_WAIT_S)
     }
 }
 

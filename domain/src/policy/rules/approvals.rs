@@ -29,7 +29,7 @@ impl RuleKind for Approvals {
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
         if self.require.is_empty() {
-            return check::invalid("it must ask a group");
+            return check::invalid(reasons::approvals_list_empty());
         }
         check_requirements(&self.require)
     }
@@ -69,10 +69,10 @@ pub(super) fn describe(require: &[Requirement]) -> Phrase {
 pub(in crate::policy) fn check_requirements(require: &[Requirement]) -> Result<(), Refusal> {
     let groups: BTreeSet<_> = require.iter().map(|requirement| &requirement.group).collect();
     if groups.len() != require.len() {
-        return check::invalid("it names a group twice");
+        return check::invalid(reasons::duplicate_approver_group());
     }
     if require.iter().any(|requirement| !(1..=10).contains(&requirement.approvals)) {
-        return check::invalid("it can ask a group for 1 to 10 approvals");
+        return check::invalid(reasons::approval_count_out_of_range());
     }
     Ok(())
 }

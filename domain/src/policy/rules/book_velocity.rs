@@ -55,20 +55,19 @@ impl RuleKind for BookVelocity {
     fn check(&self, policy: &Policy, scope: &Scope) -> Result<(), Refusal> {
         let Velocity { per, max, .. } = self.0;
         if matches!(per, LimitPer::Wallet | LimitPer::Destination) {
-            return check::invalid(
-                "book transfers have no wallet or destination: limit them per client, initiator or all",
-            );
+            return check::invalid(reasons::book_velocity_grouping_unsupported());
         }
         if matches!(max, VelocityLimit::Count { .. }) {
-            return check::invalid(
-                "one book transfer can move any sum: limit an amount or a value",
-            );
+            return check::invalid(reasons::book_velocity_by_count());
         }
         let Scope { assets, clients, classes, initiators, .. } = scope.clone();
         if *scope != (Scope { assets, clients, classes, initiators, ..Scope::default() }) {
-            return check::invalid(
-                "its scope can have only assets, clients, classes and initiators",
-            );
+            return check::invalid(reasons::rule_scope_unsupported(&[
+                "assets",
+                "clients",
+                "classes",
+                "initiators",
+            ]));
         }
         self.0.check(policy, scope)
     }

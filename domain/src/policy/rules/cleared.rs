@@ -67,19 +67,12 @@ impl RuleKind for Cleared {
         // client or lower a client's class.
         let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
         if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
-            return check::invalid(
-                "observers look at wallets: remove clients, classes, destinations and initiators",
-            );
+            return check::invalid(reasons::observer_rule_scope_unsupported());
         }
         if self.check == ScreeningCheck::Lists {
-            return check::invalid(
-                "lists apply to everything: name those that are needed in `compliance`",
-            );
+            return check::invalid(reasons::lists_check_in_rule());
         }
-        if !(60..=MAX_SCREENING_AGE_S).contains(&self.max_age_s) {
-            return check::invalid("max_age_s must be between 60 and 31622400 (a year)");
-        }
-        Ok(())
+        check::duration_in("max_age", self.max_age_s, 60..=MAX_SCREENING_AGE_S)
     }
 }
 

@@ -23,10 +23,7 @@ impl RuleKind for Delay {
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
-        if self.seconds == 0 {
-            return check::invalid("seconds must be at least 1");
-        }
-        check::wait("seconds", self.seconds)
+        check::duration_in("delay", self.seconds, 1..=MAX_WAIT_S)
     }
 }
 
@@ -49,7 +46,7 @@ impl RuleParameters for Delay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::{MAX_WAIT_S, tests::inputs::*};
+    use crate::policy::tests::inputs::*;
 
     fn with_delay(seconds: u64) -> Policy {
         policy([rule("x-delay", Delay { seconds })])

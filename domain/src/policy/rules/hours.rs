@@ -73,12 +73,10 @@ impl RuleKind for Hours {
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
         let Self { days, from_minute, to_minute } = self;
         if days.is_empty() || *from_minute >= MINUTES_PER_DAY || *to_minute > MINUTES_PER_DAY {
-            return check::invalid(
-                "it needs a day, from_minute from 0 to 1439, and to_minute from 0 to 1440",
-            );
+            return check::invalid(reasons::allowed_hours_invalid());
         }
         if from_minute == to_minute {
-            return check::invalid("from_minute and to_minute must differ");
+            return check::invalid(reasons::allowed_hours_empty());
         }
         Ok(())
     }
@@ -193,7 +191,9 @@ impl TryFrom<String> for MinuteOfDay {
             (minute < 60 && sum <= MINUTES_PER_DAY).then_some(sum)
         });
         minute.map(Self).ok_or_else(|| {
-            TextError(format!("`{text}` isn't a time of day: write one like 08:30 (UTC)"))
+            TextError(format!(
+                "`{text}` is not a time of day: expected HH:MM in UTC, such as 08:30"
+            ))
         })
     }
 }

@@ -70,18 +70,23 @@ impl RuleKind for MaxBalance {
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
         if self.max.is_zero() {
-            return check::invalid("max must be at least 1: to allow nothing, use `forbid`");
+            return check::invalid(reasons::zero_max_balance());
         }
         if self.keep > self.max || self.low >= self.keep {
-            return check::invalid("low must be less than keep, and keep at most `max`");
+            return check::invalid(reasons::balance_levels_out_of_order());
         }
         if scope.wallets.contains(&self.colder) {
-            return check::invalid("a wallet can't be its own colder wallet");
+            return check::invalid(reasons::colder_wallet_in_scope(self.colder));
         }
         if scope.is_about_wallets() {
             return Ok(());
         }
-        check::invalid("it can only be limited to wallets, their tiers, networks and assets")
+        check::invalid(reasons::rule_scope_unsupported(&[
+            "wallets",
+            "wallet_tiers",
+            "networks",
+            "assets",
+        ]))
     }
 
     fn only_asset(&self) -> Option<Asset> {
@@ -111,7 +116,7 @@ impl RuleParameters for MaxBalance {
         let (asset, max) = read_asset_amount(&text.max, policy)?;
         let in_same_asset = |text: &str| match read_asset_amount(text, policy)? {
             (other_asset, amount) if other_asset == asset => Ok(amount),
-            _ => Err(QuantityError::wanted(text, "an amount of the same asset as `max`")),
+            _ => Err(QuantityError::expected(text, "an amount of the same asset as `max`")),
         };
         let low = text.low.as_deref().map(in_same_asset).transpose()?.unwrap_or_default();
         let keep = in_same_asset(&text.keep)?;

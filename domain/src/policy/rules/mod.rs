@@ -43,8 +43,9 @@ mod prelude {
         Amount, Asset, Network, Reason, Refusal, Tokens, WalletId,
         approval_message::{Phrase, duration, phrase},
         policy::{
-            Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
-            RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
+            Evaluation, FindingKind, Label, MAX_WAIT_S, Policy, PolicyRule, QuantityError,
+            Requirement, RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint,
+            quantity::read_asset_amount,
         },
         reasons,
         wallet::Tier,

@@ -41,7 +41,7 @@ impl RuleKind for Compromise {
         if scope.assets.is_empty() && scope.is_about_wallets() {
             return Ok(());
         }
-        check::invalid("it can only be limited to wallets, their tiers and networks")
+        check::invalid(reasons::rule_scope_unsupported(&["wallets", "wallet_tiers", "networks"]))
     }
 }
 

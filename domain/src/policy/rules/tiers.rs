@@ -106,13 +106,13 @@ impl RuleKind for Tiers {
             policy.require_price_source()?;
         }
         if self.tiers.is_empty() || self.tiers.len() > MAX_TIERS {
-            return check::invalid(format!("it must have 1 to {MAX_TIERS} tiers"));
+            return check::invalid(reasons::tier_count_out_of_range(MAX_TIERS));
         }
         if !self.tiers.is_sorted_by(|lower, higher| lower.up_to < higher.up_to) {
-            return check::invalid("each tier must go higher than the one before");
+            return check::invalid(reasons::tiers_out_of_order());
         }
         for tier in &self.tiers {
-            check::wait("delay_s", tier.delay_s)?;
+            check::duration_in("delay", tier.delay_s, 0..=MAX_WAIT_S)?;
             check_requirements(&tier.require)?;
         }
         Ok(())
@@ -137,10 +137,7 @@ impl RuleParameters for Tiers {
         let (measure, places) = match (text.asset, text.by_value) {
             (Some(asset), None) => (Measure::AssetAmount(asset), places(&policy.tokens, asset)?),
             (None, Some(true)) => (Measure::ReferenceValue, CENTS),
-            _ => {
-                let wanted = "complete: write either `asset = \"…\"` or `by-value = true`";
-                return Err(QuantityError::wanted("tiers", wanted));
-            }
+            _ => return Err(QuantityError::TierMeasure),
         };
         let tier = |tier: ApprovalTierText| {
             let up_to = parse_amount(&tier.up_to, places)?;

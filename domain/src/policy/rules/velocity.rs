@@ -131,9 +131,7 @@ impl RuleKind for Velocity {
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
-        if !(MIN_WINDOW_S..=MAX_WINDOW_S).contains(&self.window_s) {
-            return check::invalid("window_s must be between 3600 (an hour) and 2678400 (31 days)");
-        }
+        check::duration_in("window", self.window_s, MIN_WINDOW_S..=MAX_WINDOW_S)?;
         let limit = match self.max {
             VelocityLimit::Amount { units, .. } => units.units(),
             VelocityLimit::Value { minor_units } => {
@@ -143,7 +141,7 @@ impl RuleKind for Velocity {
             VelocityLimit::Count { transfers } => u128::from(transfers),
         };
         if limit == u128::MAX {
-            return check::invalid("the limit is so high that nothing can exceed it");
+            return check::invalid(reasons::velocity_limit_too_high());
         }
         Ok(())
     }

@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use strongroom_domain::policy::{Groups, Label, Policy, lint, lint_observers};
+use strongroom_domain::{
+    policy::{Groups, Label, Policy, lint, lint_observers},
+    reason::ReasonRenderer,
+};
 
 use crate::{
     CliOutput, UserConfigFile,
@@ -76,10 +79,11 @@ pub fn print_findings(
     if findings.is_empty() {
         return say.text("no findings\n");
     }
+    let renderer = ReasonRenderer::default().with_tokens(&policy.tokens);
     for finding in &findings {
         let kind = serde_json::to_value(finding.kind)?;
         let kind = kind.as_str().unwrap_or_default().to_owned();
-        say.text(&format!("{}: {kind}: {}\n", finding.rule, finding.reason))?;
+        say.text(&format!("{}: {kind}: {}\n", finding.rule, renderer.message(&finding.reason)))?;
     }
     bail!("{} findings: read them before you propose this policy", findings.len())
 }

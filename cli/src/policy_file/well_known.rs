@@ -7,6 +7,7 @@ use serde::Deserialize;
 use strongroom_domain::{
     Asset,
     policy::{LintFinding, Policy},
+    reasons,
 };
 
 use super::{TokenText, token};
@@ -28,12 +29,9 @@ pub(crate) fn imitations(policy: &Policy) -> Result<Vec<LintFinding>> {
         let well_known = token(name, text)?;
         for (asset, own) in policy.tokens.on(name.network()) {
             let reason = if own.id == well_known.id && own.decimals != well_known.decimals {
-                format!(
-                    "{asset} has {} decimals, but its contract has {}",
-                    own.decimals, well_known.decimals
-                )
+                reasons::well_known_decimals_differ(asset, own.decimals, well_known.decimals)
             } else if own.id != well_known.id && asset == name {
-                format!("{asset} is {}, but the well-known one is {}", own.id, well_known.id)
+                reasons::well_known_contract_differs(asset, &own.id, &well_known.id)
             } else {
                 continue;
             };
@@ -65,6 +63,6 @@ mod tests {
         let mut other = policy;
         other.tokens.0.get_mut(&asset).unwrap().decimals = 18;
         let findings = imitations(&other).unwrap();
-        assert_eq!(findings[0].reason, "polygon/usdc has 18 decimals, but its contract has 6");
+        assert_eq!(findings[0].reason, reasons::well_known_decimals_differ(asset, 18, 6));
     }
 }

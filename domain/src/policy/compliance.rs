@@ -154,35 +154,27 @@ impl ComplianceRules {
     /// security officer enacts without a quorum.
     pub(super) fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         if self.services != old.services {
-            return refuse_loosening(
-                "other things follow from the responses of screening services",
-            );
+            return refuse_loosening(reasons::compliance_setting_changed("services"));
         }
         if self.keep_years != old.keep_years {
-            return refuse_loosening("personal data is kept for another time");
+            return refuse_loosening(reasons::compliance_setting_changed("keep_years"));
         }
         if self.travel_rule != old.travel_rule {
-            return refuse_loosening(
-                "messages are exchanged with counterparty VASPs by other rules",
-            );
+            return refuse_loosening(reasons::compliance_setting_changed("travel_rule"));
         }
         if old.sample.is_some() && self.sample != old.sample {
-            return refuse_loosening(
-                "humans review another share of the transfers without a doubt",
-            );
+            return refuse_loosening(reasons::compliance_setting_changed("sample"));
         }
         if old.clients.is_some() && self.clients != old.clients {
-            return refuse_loosening("there are other classes of clients");
+            return refuse_loosening(reasons::compliance_setting_changed("clients"));
         }
         let new = &self.lists;
         let old = &old.lists;
         if !old.need.is_subset(&new.need) {
-            return refuse_loosening("a sanctions list is not needed any more");
+            return refuse_loosening(reasons::sanctions_list_dropped());
         }
         if new.max_age_s > old.max_age_s || new.names_at > old.names_at {
-            return refuse_loosening(
-                "sanctions lists may be older, or fewer names are compared by humans",
-            );
+            return refuse_loosening(reasons::sanctions_screening_loosened());
         }
         Ok(())
     }

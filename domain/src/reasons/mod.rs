@@ -28,6 +28,8 @@ catalog! {
     key,
     outcomes,
     planning,
+    policy_lint,
+    policy_tightening,
     policy_validation,
     policy_verdicts,
     price,

@@ -39,10 +39,10 @@ crate::define_reasons! {
         "a rule limits the network fee";
     fee_limited_only_by_class() =
         "the network fee is limited only by rules for specific client classes",
-        next "Add a `max-fee` rule that applies to all classes";
+        next "Add a `max_fee` rule that applies to all classes";
     no_max_fee_rule() =
         "no rule limits this transfer's network fee",
-        next "Add a `max-fee` rule that covers it";
+        next "Add a `max_fee` rule that covers it";
     enough_other_approvers() =
         "the quorum can be reached without the initiator";
     too_few_other_approvers() =

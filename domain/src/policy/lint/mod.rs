@@ -5,7 +5,7 @@
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
 use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
-use crate::{Asset, Network};
+use crate::{Asset, Network, Reason, reasons};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ pub enum FindingKind {
 }
 
 /// One warning about a policy.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LintFinding {
     /// What the finding is about: a rule's ID, `book-transfers`, `token-<symbol>` or
@@ -36,14 +36,14 @@ pub struct LintFinding {
     pub rule: Label,
     /// The category of the problem.
     pub kind: FindingKind,
-    /// A human-readable explanation.
-    pub reason: String,
+    /// The problem, and how to fix it.
+    pub reason: Reason,
 }
 
 impl LintFinding {
     /// Creates a [`FindingKind::Similar`] finding about `token`. Always returns `Some`, because
     /// every symbol forms a valid label.
-    pub fn for_token(token: Asset, reason: String) -> Option<Self> {
+    pub fn for_token(token: Asset, reason: Reason) -> Option<Self> {
         let rule = Label::try_from(format!("token-{}", token.symbol().to_lowercase())).ok()?;
         Some(Self { rule, kind: FindingKind::Similar, reason })
     }
@@ -52,9 +52,9 @@ impl LintFinding {
 /// Lints `policy` against the current approver `groups`, and returns the findings sorted by rule
 /// ID. [`lint_observers`] covers observers separately.
 pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
-    let mut findings = BTreeSet::new();
-    let mut add = |rule: &PolicyRule, kind, reason: String| {
-        findings.insert(LintFinding { rule: rule.id.clone(), kind, reason });
+    let mut findings = Vec::new();
+    let mut add = |rule: &PolicyRule, kind, reason: Reason| {
+        findings.push(LintFinding { rule: rule.id.clone(), kind, reason });
     };
     for rule in &policy.rules {
         if let Some(reason) = why_never_applies(policy, rule) {
@@ -69,15 +69,19 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     }
     findings.extend(similar_tokens(policy));
     findings.extend(unlimited_book_transfers(policy));
-    findings.into_iter().collect()
+    // Several tiers or assets of one rule can produce the same finding.
+    findings.sort_by_cached_key(|finding| {
+        (finding.rule.clone(), finding.kind, finding.reason.to_string())
+    });
+    findings.dedup();
+    findings
 }
 
 fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     if policy.book_transfers.is_empty() || policy.limits_book_transfers() {
         return None;
     }
-    let reason = "its approvers can move every balance to one account: add a `book-velocity` rule"
-        .to_owned();
+    let reason = reasons::book_transfers_unlimited();
     Some(LintFinding {
         rule: Label::try_from("book-transfers".to_owned()).ok()?,
         kind: FindingKind::Hole,
@@ -107,19 +111,16 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
         policy.confirmations.keys().filter(|network| network.seconds_for(1).is_some());
     for network in public_networks.filter(|network| !is_observed(network)) {
         let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
-        let reason = format!(
-            "a compromised server can invent deposits on {network}: add a rule with the check `observers:1` for all of it"
-        );
+        let reason = reasons::network_unobserved(*network);
         findings.push(LintFinding { rule, kind: FindingKind::Hole, reason });
     }
     for (rule, count) in policy.observer_rules() {
         if rule.scope.over.is_some() {
-            let reason = "a compromised server can invent any number of deposits below its `over`"
-                .to_owned();
+            let reason = reasons::small_deposits_unobserved();
             findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
         if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
-            let reason = "deposits wait whenever one observer is away: enroll another".to_owned();
+            let reason = reasons::no_spare_observer();
             findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
     }
@@ -139,10 +140,7 @@ fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
         let is_like =
             |other: &Asset| other != asset && own_symbol.starts_with(&normalize(&other.symbol()));
         for other in others.filter(is_like) {
-            let reason = format!(
-                "{asset} can be mistaken for {other}: compare the whole id {} with its issuer's page",
-                token.id
-            );
+            let reason = reasons::token_symbol_confusable(*asset, other, &token.id);
             findings.extend(LintFinding::for_token(*asset, reason));
         }
     }
@@ -182,11 +180,11 @@ pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
 }
 
 /// Returns the reason why `rule` applies to no transfer that could pass, if that is so.
-fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
+fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<Reason> {
     let scope = &rule.scope;
     let scope_assets = assets(policy, scope);
     if scope_assets.is_empty() {
-        return Some("none of its assets is on one of its networks".to_owned());
+        return Some(reasons::scope_has_no_assets());
     }
     // Observer rules also apply to deposits, so they need neither a destination nor a permit.
     if rule.observers().is_some() {
@@ -202,7 +200,7 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
         .into_iter()
         .any(|destination| scope_assets.iter().any(|asset| destination.network.holds(*asset)))
     {
-        return Some("the allowlist has no destination in its scope".to_owned());
+        return Some(reasons::scope_has_no_destinations());
     }
     if let Some(reason) = rule.effect.inner().never_applies(&scope_assets) {
         return Some(reason);
@@ -210,16 +208,16 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     if rule.effect.kind() != EffectKind::Permit
         && !permits(policy).any(|permit| overlap(policy, &permit.scope, scope))
     {
-        return Some("no permit covers a transfer in its scope".to_owned());
+        return Some(reasons::scope_not_permitted());
     }
     let duplicate = policy.rules.iter().find(|other| {
         other.id < rule.id && other.effect == rule.effect && other.scope.covers(scope)
     });
-    duplicate.map(|other| format!("rule {} requires the same of all its transfers", other.id))
+    duplicate.map(|other| reasons::rule_redundant(&other.id))
 }
 
 /// Returns the reasons why the members of `groups` can't meet the quorums of `rule`.
-fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<String> {
+fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<Reason> {
     let mut reasons = Vec::new();
     let own_requirements = policy.required().filter(|(other, _)| other.id == rule.id);
     for (_, require) in own_requirements {
@@ -241,22 +239,17 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<St
 
 /// Returns the reason why `quorums` can't be met, either at all or when one of their approvers is
 /// the initiator.
-fn unmeetable(quorums: &Quorums) -> Option<String> {
+fn unmeetable(quorums: &Quorums) -> Option<Reason> {
     if quorums.0.is_empty() {
         return None;
     }
     if quorums.approvals() >= 2
         && let Err(refusal) = quorums.check()
     {
-        return Some(refusal.reason.to_string());
+        return Some(refusal.reason);
     }
     let is_indispensable = |user: &&_| !quorums.reachable_without(&BTreeSet::from([**user]));
     let users = quorums.users();
     let indispensable = users.iter().filter(is_indispensable).count();
-    (indispensable > 0).then(|| {
-        format!(
-            "if one of {indispensable} of its approvers makes a request, the others can't approve \
-             it"
-        )
-    })
+    (indispensable > 0).then(|| reasons::approvers_indispensable(indispensable))
 }

@@ -8,6 +8,7 @@
 use crate::{
     Amount,
     policy::{tests::inputs::*, *},
+    reasons,
 };
 use std::collections::BTreeSet;
 
@@ -31,7 +32,6 @@ fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
 /// Lints `policy`, and returns the rule and kind of each finding.
 fn found(policy: &Policy) -> Vec<(String, FindingKind)> {
     let findings = lint(policy, &TestTransfer::new().groups);
-    assert!(findings.iter().all(|finding| !finding.reason.is_empty()));
     findings.into_iter().map(|finding| (finding.rule.to_string(), finding.kind)).collect()
 }
 
@@ -116,13 +116,16 @@ fn an_unreachable_quorum_is_found() {
 
 #[test]
 fn a_permit_without_a_limit_is_a_hole() {
-    for (rule, expected) in [("c-fee", "no rule limits the fee"), ("g-day", "goes out over time")] {
+    for (rule, expected) in [
+        ("c-fee", reasons::asset_without_fee_limit(LTC)),
+        ("g-day", reasons::asset_without_velocity_limit(LTC)),
+    ] {
         let mut policy = clean([]);
         policy.rules.retain(|other| other.id != label(rule));
         let findings = lint(&policy, &TestTransfer::new().groups);
         let [finding] = findings.as_slice() else { panic!("{findings:?}") };
         assert_eq!(finding.kind, FindingKind::Hole);
-        assert!(finding.reason.contains(expected), "{}", finding.reason);
+        assert_eq!(finding.reason, expected);
     }
     let mut unserved = clean([]);
     unserved.confirmations.clear();

@@ -83,15 +83,13 @@ impl RuleKind for Hours {
 
     /// Reports overlapping scopes whose windows are never open at the same time. Comparing ids
     /// reports each pair once.
-    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
+    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         let excludes = |other: &&PolicyRule| {
             other.id > rule.id
                 && matches!(&other.effect, RuleEffect::Hours(hours) if !self.overlaps(hours))
                 && lint::overlap(policy, &rule.scope, &other.scope)
         };
-        let reason = |other: &PolicyRule| {
-            format!("it and rule {} are never open at the same time", other.id)
-        };
+        let reason = |other: &PolicyRule| reasons::allowed_hours_disjoint(&other.id);
         let others = policy.rules.iter().filter(excludes);
         others.map(|other| (FindingKind::Contradicts, reason(other))).collect()
     }

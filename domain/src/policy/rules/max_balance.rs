@@ -94,7 +94,7 @@ impl RuleKind for MaxBalance {
     }
 
     /// Warns if no `own-wallets` rule stops the colder wallet from paying external destinations.
-    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
+    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         let colder = &self.colder;
         let is_closed = |other: &PolicyRule| {
             other.effect == RuleEffect::OwnWallets && fits(&other.scope.wallets, colder)
@@ -104,7 +104,7 @@ impl RuleKind for MaxBalance {
         {
             return Vec::new();
         }
-        let reason = format!("nothing keeps wallet {colder} from paying others: add `own-wallets`");
+        let reason = reasons::colder_wallet_unrestricted(*colder);
         vec![(FindingKind::Hole, reason)]
     }
 }

@@ -46,11 +46,10 @@ impl RuleKind for MaxFee {
         policy.require_decimals(self.asset)
     }
 
-    fn never_applies(&self, assets: &[Asset]) -> Option<String> {
+    fn never_applies(&self, assets: &[Asset]) -> Option<Reason> {
         let asset = self.asset;
         let pays_fees = |paid: &Asset| paid.network().native_asset() == asset;
-        (!assets.iter().any(pays_fees))
-            .then(|| format!("it limits fees in {asset}, which aren't in its scope"))
+        (!assets.iter().any(pays_fees)).then(|| reasons::fee_asset_out_of_scope(asset))
     }
 }
 

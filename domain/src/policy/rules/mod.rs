@@ -87,13 +87,13 @@ pub(crate) trait RuleKind {
     }
 
     /// Returns an explanation if the rule applies to none of `assets`, the assets in its scope.
-    fn never_applies(&self, assets: &[Asset]) -> Option<String> {
+    fn never_applies(&self, assets: &[Asset]) -> Option<Reason> {
         let asset = self.only_asset().filter(|asset| !assets.contains(asset))?;
-        Some(format!("it limits {asset}, which isn't in its scope"))
+        Some(reasons::limited_asset_out_of_scope(asset))
     }
 
     /// Returns lint findings that approvers should see before they vote on the policy.
-    fn lint(&self, _policy: &Policy, _rule: &PolicyRule) -> Vec<(FindingKind, String)> {
+    fn lint(&self, _policy: &Policy, _rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         Vec::new()
     }
 }

@@ -18,12 +18,12 @@ impl RuleKind for Permit {
         phrase!("may be asked for")
     }
 
-    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
+    fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         let forbids_all = |other: &&PolicyRule| {
             other.effect == RuleEffect::Forbid && other.scope.covers(&rule.scope)
         };
         let contradictions = policy.rules.iter().filter(forbids_all).map(|other| {
-            let reason = format!("rule {} forbids everything that it permits", other.id);
+            let reason = reasons::permit_overridden(&other.id);
             (FindingKind::Contradicts, reason)
         });
         let coverage_gaps =
@@ -33,12 +33,13 @@ impl RuleKind for Permit {
 }
 
 /// Describes what a permit allows without a limit, and what it allows but can't be carried out.
-fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
-    let mut reasons = Vec::new();
+fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<Reason> {
+    let mut gaps = Vec::new();
     // A rule that exempts the highest client class closes no hole, because those clients can
     // withdraw too.
     let is_for_all = |other: &PolicyRule| policy.is_for_all_classes(&other.scope);
-    let whose = if policy.rules.iter().all(is_for_all) { "" } else { " for all classes" };
+    let has_class_rules = !policy.rules.iter().all(is_for_all);
+    let missing = |gap| if has_class_rules { reasons::gap_for_some_classes(gap) } else { gap };
     for asset in assets(policy, &rule.scope) {
         let reaches = |other: &&PolicyRule| {
             overlap(policy, &rule.scope, &other.scope)
@@ -56,41 +57,34 @@ fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         let listed = policy.destinations.iter().map(|destination| destination.network).filter(pays);
         let networks: BTreeSet<_> = listed.collect();
         if networks.is_empty() {
-            reasons
-                .push(format!("{asset} may be paid, but the allowlist has nobody who can get it"));
+            gaps.push(reasons::asset_without_destination(asset));
             continue;
         }
         if !has_rule(EffectKind::Approvals) && !has_rule(EffectKind::Tiers) {
-            reasons
-                .push(format!("no rule{whose} asks for approvals of {asset}, so none can be paid"));
+            gaps.push(missing(reasons::asset_without_approval_rule(asset)));
         }
         if !has_max_fee {
-            reasons.push(format!("no rule{whose} limits the fee of {asset}, so none can be paid"));
+            gaps.push(missing(reasons::asset_without_fee_limit(asset)));
         }
         for network in networks {
             if !policy.confirmations.contains_key(&network) {
-                reasons.push(format!(
-                    "{network} has no confirmations, so nothing there becomes confirmed"
-                ));
+                gaps.push(reasons::network_without_confirmations(network));
             }
             let is_blocked = network.funds() == FundsModel::AccountWithNonce;
             if is_blocked && !policy.cancellation_fees.contains_key(&network) {
-                reasons.push(format!(
-                    "{network} has no cancellation fee, so a payment that became too cheap can block \
-                     its wallet"
-                ));
+                gaps.push(reasons::network_without_cancellation_fee(network));
             }
         }
         if !has_rule(EffectKind::Velocity) {
-            reasons.push(format!("no rule{whose} limits how much {asset} goes out over time"));
+            gaps.push(missing(reasons::asset_without_velocity_limit(asset)));
         }
         // A velocity limit for the wallet also bounds each single transfer.
         let is_limited = policy.limits(&rule.scope, Some(asset));
         if !is_limited && !has_rule(EffectKind::Tiers) && !has_rule(EffectKind::MaxBalance) {
-            reasons.push(format!("no rule{whose} limits how much {asset} one transfer may pay"));
+            gaps.push(missing(reasons::asset_without_amount_limit(asset)));
         }
     }
-    reasons
+    gaps
 }
 
 #[cfg(test)]

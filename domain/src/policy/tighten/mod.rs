@@ -8,7 +8,7 @@ use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
     rules::{is_quorum, requires_at_least},
 };
-use crate::{Amount, Asset, ErrorCode, Network, Refusal, Token};
+use crate::{Amount, Asset, ErrorCode, Network, Reason, Refusal, Token, reasons};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 mod tests;
 
 /// Returns the refusal for a change that may loosen the policy.
-pub(super) fn refuse_loosening<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
-    ErrorCode::PolicyInvalid.refuse(reason)
+pub(super) fn refuse_loosening<T>(change: Reason) -> Result<T, Refusal> {
+    ErrorCode::PolicyInvalid.refuse(reasons::policy_not_stricter(change))
 }
 
 impl Policy {
@@ -39,25 +39,20 @@ impl Policy {
                 Some(rule) if rule == old_rule => {}
                 Some(rule) if rule.scope == old_rule.scope => {
                     if !rule.effect.tightens(Some(&old_rule.effect)) {
-                        return refuse_loosening(format!(
-                            "rule {id} may let more pass than before"
-                        ));
+                        return refuse_loosening(reasons::rule_loosened(id));
                     }
                 }
                 Some(_) => {
-                    return refuse_loosening(format!("rule {id} applies to other transfers"));
+                    return refuse_loosening(reasons::rule_scope_changed(id));
                 }
                 None if never_refuses(old_rule) => {}
-                None => return refuse_loosening(format!("rule {id} is missing")),
+                None => return refuse_loosening(reasons::rule_removed(id)),
             }
         }
         for rule in &rules {
             let is_old = old_rules.iter().any(|old_rule| old_rule.id == rule.id);
             if !is_old && !old.is_tightened_by(rule) {
-                return refuse_loosening(format!(
-                    "the new rule {} may let more pass than before",
-                    rule.id
-                ));
+                return refuse_loosening(reasons::new_rule_loosens(&rule.id));
             }
         }
         Ok(())
@@ -76,31 +71,27 @@ impl Policy {
             was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
-            return refuse_loosening(format!(
-                "{asset} is new, open again, or swept in other amounts"
-            ));
+            return refuse_loosening(reasons::token_settings_loosened(*asset));
         }
         self.gas_station_tightens(old)?;
         if !self.book_transfers.is_empty()
             && !requires_at_least(&self.book_transfers, &old.book_transfers)
         {
-            return refuse_loosening("book transfers are new, or need fewer approvals");
+            return refuse_loosening(reasons::book_transfers_loosened());
         }
         if self.proposal_lifetime_s > old.proposal_lifetime_s {
-            return refuse_loosening("proposals stay open longer");
+            return refuse_loosening(reasons::proposal_lifetime_extended());
         }
         let offline_sessions = self.offline_sessions();
         let old_offline_sessions = old.offline_sessions();
         if offline_sessions.max_age_s > old_offline_sessions.max_age_s
             || offline_sessions.transfer_lifetime_s > old_offline_sessions.transfer_lifetime_s
         {
-            return refuse_loosening(
-                "offline signers accept an older log, or cold transfers stay open longer",
-            );
+            return refuse_loosening(reasons::offline_limits_loosened());
         }
         let is_rarer = |before: u64| self.reserves_every_s.is_none_or(|every| every > before);
         if old.reserves_every_s.is_some_and(is_rarer) {
-            return refuse_loosening("reserves are proven less often");
+            return refuse_loosening(reasons::reserves_interval_extended());
         }
         self.sources_tighten(old)
     }
@@ -112,20 +103,18 @@ impl Policy {
                 self.confirmations.get(network).is_some_and(|now| now >= blocks)
             });
         if !needs_as_many_blocks {
-            return refuse_loosening(
-                "a network needs fewer confirmations, or was added or removed",
-            );
+            return refuse_loosening(reasons::confirmations_loosened());
         }
         let is_earlier =
             |network: &Network| self.finalized_after(*network) < old.finalized_after(*network);
         if self.finalized_after.keys().chain(old.finalized_after.keys()).any(is_earlier) {
-            return refuse_loosening("transactions of a network are finalized after fewer blocks");
+            return refuse_loosening(reasons::finality_depth_lowered());
         }
         let costs_more = |(network, max_fee): (&Network, &Amount)| {
             old.cancellation_fees.get(network).is_none_or(|old_max_fee| max_fee > old_max_fee)
         };
         if self.cancellation_fees.iter().any(costs_more) {
-            return refuse_loosening("a cancellation may cost more");
+            return refuse_loosening(reasons::cancellation_fee_raised());
         }
         Ok(())
     }
@@ -137,10 +126,10 @@ impl Policy {
         };
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_screening) => {
-                return refuse_loosening("the compliance server could clear what humans clear now");
+                return refuse_loosening(reasons::screening_automated());
             }
             (_, None) => {}
-            (None, Some(_)) => return refuse_loosening("no sanctions list is needed any more"),
+            (None, Some(_)) => return refuse_loosening(reasons::compliance_settings_removed()),
             (Some(new), Some(old)) => new.tightens(old)?,
         }
         match (&self.prices, &old.prices) {
@@ -152,9 +141,7 @@ impl Policy {
             {
                 Ok(())
             }
-            (Some(_) | None, _) => {
-                refuse_loosening("prices have another source, or count for longer")
-            }
+            (Some(_) | None, _) => refuse_loosening(reasons::price_source_loosened()),
         }
     }
 
@@ -166,7 +153,7 @@ impl Policy {
         let before: BTreeSet<&Destination> = old.destinations.iter().collect();
         let after: BTreeSet<&Destination> = self.destinations.iter().collect();
         if let Some(new) = after.difference(&before).next() {
-            return refuse_loosening(format!("{} is new on the allowlist", new.label));
+            return refuse_loosening(reasons::destination_added(&new.label));
         }
         let is_payable = |destination: &&&Destination| {
             let scopes =
@@ -177,10 +164,9 @@ impl Policy {
         };
         match before.difference(&after).find(is_payable) {
             None => Ok(()),
-            Some(destination) => refuse_loosening(format!(
-                "without {} on the allowlist, fewer rules could apply to it: add one that forbids it",
-                destination.label
-            )),
+            Some(destination) => {
+                refuse_loosening(reasons::destination_removal_loosens(&destination.label))
+            }
         }
     }
 
@@ -191,7 +177,7 @@ impl Policy {
             })
         };
         if self.gas_station.iter().any(costs_more) {
-            return refuse_loosening("the gas station has another account, or may spend more");
+            return refuse_loosening(reasons::gas_station_loosened());
         }
         // While the policy names a Lightning node, the institution's account must cover that node's
         // funds. Removing the node would free the account to spend more.
@@ -208,9 +194,7 @@ impl Policy {
             }
         };
         if self.gas_station.keys().chain(old.gas_station.keys()).any(is_other_node) {
-            return refuse_loosening(
-                "our own node has another address or new peers, or isn't named",
-            );
+            return refuse_loosening(reasons::lightning_node_loosened());
         }
         Ok(())
     }

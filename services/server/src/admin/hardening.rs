@@ -5,7 +5,10 @@ use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use strongroom_api::{access::ApiTokens, config::Config};
 use strongroom_cli::wait_for;
-use strongroom_domain::policy::{FindingKind, lint, lint_observers};
+use strongroom_domain::{
+    policy::{FindingKind, lint, lint_observers},
+    reason::ReasonRenderer,
+};
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
 use strongroom_service::clock;
@@ -53,9 +56,10 @@ fn policy(config: &Config) -> Result<String> {
     let enrolled = (to_enroll == 0).then(|| governance.observers().count());
     let mut findings = lint_observers(&governance.policy, enrolled);
     findings.extend(lint(&governance.policy, &governance.groups()));
+    let renderer = ReasonRenderer::default().with_tokens(&governance.policy.tokens);
     let holes = findings.iter().filter(|finding| finding.kind == FindingKind::Hole);
     let mut warnings: Vec<_> =
-        holes.map(|hole| format!("{}: {}", hole.rule, hole.reason)).collect();
+        holes.map(|hole| format!("{}: {}", hole.rule, renderer.message(&hole.reason))).collect();
     if to_enroll > 0 {
         warnings.push(format!(
             "deposits wait for observers: enroll {to_enroll} more (docs/operate/observers.md)"

@@ -6,7 +6,10 @@
 //! example because a quorum could no longer be met.
 
 use super::{ActiveGovernance, GovernanceQuorums, Role, ServiceAccount, User, Witnessing};
-use crate::{Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label};
+use crate::{
+    Bytes, Digest, ErrorCode, Reason, Refusal, UserId, approval_key::ApprovalKey, policy::Label,
+    reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -143,23 +146,23 @@ impl ActiveGovernance {
     /// Applies `change` in place, refusing one that has no effect. The caller must validate the
     /// result with [`Self::check`].
     pub(super) fn change(&mut self, change: &UserChange) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(ErrorCode::UserChange, reason));
+        let refuse = |reason: Reason| ErrorCode::UserChange.refuse(reason);
         match change {
             UserChange::Enroll(user) => {
                 if self.knows(user.id) {
-                    return refuse(format!("{} is enrolled already", user.id));
+                    return refuse(reasons::user_already_enrolled(user.id));
                 }
                 self.users.insert(user.id, user.clone());
             }
             UserChange::Remove { user } => {
                 if self.users.remove(user).is_none() {
-                    return refuse(format!("nobody is enrolled as {user}"));
+                    return refuse(reasons::user_not_enrolled(*user));
                 }
             }
             UserChange::ChangeRights { user, roles, groups } => {
                 let user = self.user(*user)?;
                 if user.roles == *roles && user.groups == *groups {
-                    return refuse("the user already has these roles and groups".to_owned());
+                    return refuse(reasons::user_rights_unchanged(user.id));
                 }
                 user.roles.clone_from(roles);
                 user.groups.clone_from(groups);
@@ -170,7 +173,7 @@ impl ActiveGovernance {
             UserChange::RemoveKey { user, key } => {
                 let keys = &mut self.user(*user)?.approval_keys;
                 if keys.extract_if(.., |approval_key| approval_key.public() == key).count() == 0 {
-                    return refuse(format!("{key} is not an approval key of {user}"));
+                    return refuse(reasons::approval_key_not_enrolled(&key.to_string(), *user));
                 }
             }
             UserChange::Invite { user, invitation } => {
@@ -178,31 +181,30 @@ impl ActiveGovernance {
                 // The previous invitation's secret is known to the person who redeemed it, so it
                 // can't be reused.
                 if user.invitation == Some(*invitation) {
-                    let reason = "this invitation was used before: make one with a new secret";
-                    return refuse(reason.to_owned());
+                    return refuse(reasons::invitation_reused());
                 }
                 user.invitation = Some(*invitation);
             }
             UserChange::EnrollServiceAccount(service_account) => {
                 if self.knows(service_account.id) {
-                    return refuse(format!("{} is enrolled already", service_account.id));
+                    return refuse(reasons::user_already_enrolled(service_account.id));
                 }
                 self.service_accounts.insert(service_account.id, service_account.clone());
             }
             UserChange::RemoveServiceAccount { service_account } => {
                 if self.service_accounts.remove(service_account).is_none() {
-                    return refuse(format!("no service account is enrolled as {service_account}"));
+                    return refuse(reasons::service_account_not_enrolled(*service_account));
                 }
             }
             UserChange::ChangeQuorums(quorums) => {
                 if self.quorums == *quorums {
-                    return refuse("these quorums are already in force".to_owned());
+                    return refuse(reasons::quorums_unchanged());
                 }
                 self.quorums = quorums.clone();
             }
             UserChange::ChangeWitnesses(witnessing) => {
                 if self.witnessing == *witnessing {
-                    return refuse("these witnesses are already in force".to_owned());
+                    return refuse(reasons::witnesses_unchanged());
                 }
                 self.witnessing = witnessing.clone();
             }
@@ -218,26 +220,26 @@ impl ActiveGovernance {
     }
 
     fn change_builds(&mut self, builds: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(ErrorCode::UserChange, reason));
+        let refuse = |reason: Reason| ErrorCode::UserChange.refuse(reason);
         if self.builds == *builds {
-            return refuse("these builds are already admitted");
+            return refuse(reasons::builds_unchanged());
         }
         // Names must be unique, because most views show the name without the hash.
         if builds.values().collect::<BTreeSet<_>>().len() != builds.len() {
-            return refuse("two builds have the same name: give each its own");
+            return refuse(reasons::duplicate_build_name());
         }
         self.builds.clone_from(builds);
         Ok(())
     }
 
     fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
-        let refusal = |reason: &str| Refusal::new(ErrorCode::UserChange, reason);
+        let refusal = |reason: Reason| Refusal::new(ErrorCode::UserChange, reason);
         // Both keys must change: an attacker who has one of them has the other too.
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
-            return Err(refusal("one of these keys is already in force: both must be new"));
+            return Err(refusal(reasons::log_key_reused()));
         }
         let number = self.rollbacks.checked_add(1);
-        self.rollbacks = number.ok_or_else(|| refusal("the log has used its last name"))?;
+        self.rollbacks = number.ok_or_else(|| refusal(reasons::log_origins_exhausted()))?;
         self.log_key = ed25519.clone();
         self.log_key_ml_dsa_44 = ml_dsa_44.clone();
         Ok(())
@@ -249,8 +251,8 @@ impl ActiveGovernance {
     }
 
     fn user(&mut self, id: UserId) -> Result<&mut User, Refusal> {
-        self.users.get_mut(&id).ok_or_else(|| {
-            Refusal::new(ErrorCode::UserChange, format!("nobody is enrolled as {id}"))
-        })
+        self.users
+            .get_mut(&id)
+            .ok_or_else(|| Refusal::new(ErrorCode::UserChange, reasons::user_not_enrolled(id)))
     }
 }

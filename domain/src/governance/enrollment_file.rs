@@ -52,7 +52,7 @@ impl FromStr for TlsPublicKey {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let key = text.parse().ok().as_ref().and_then(Bytes::array).map(Self);
         key.ok_or_else(|| {
-            TextError("not a public key: expected 64 lower-case hexadecimal digits".to_owned())
+            TextError("not a public key: expected 64 lowercase hexadecimal digits".to_owned())
         })
     }
 }
@@ -80,7 +80,7 @@ impl FromStr for LogPin {
 
     fn from_str(text: &str) -> Result<Self, TextError> {
         let reason =
-            "not a pin: expected GENESIS:SERVER, each with 64 lower-case hexadecimal digits";
+            "not a pin: expected GENESIS:SERVER, each with 64 lowercase hexadecimal digits";
         let refuse = || TextError(reason.to_owned());
         let (genesis, server) = text.split_once(':').ok_or_else(refuse)?;
         let genesis = genesis.parse().map_err(|_digits| refuse())?;

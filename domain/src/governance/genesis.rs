@@ -12,6 +12,7 @@ use crate::{
     approval_key::VoteEvidence,
     approval_message,
     policy::{AllowlistDates, Label, Policy},
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,24 +65,23 @@ impl GovernanceConfig {
     /// Refuses, among other things, duplicate users or signers, a quorum that can't be met, and
     /// invalid keys.
     pub fn check(&self) -> Result<(), Refusal> {
-        let twice = |what: &str| invalid(format!("a {what} is named twice"));
         if self.protocol_version == 0 {
-            return invalid("protocol versions are counted from 1");
+            return invalid(reasons::protocol_version_zero());
         }
         if self.policy.version != 1 {
-            return invalid("the governance configuration's policy must have version 1");
+            return invalid(reasons::initial_policy_version_invalid());
         }
         let users: BTreeSet<_> = self.users.iter().map(|user| user.id).collect();
         if users.len() != self.users.len() {
-            return twice("user");
+            return invalid(reasons::duplicate_initial_user());
         }
         let signers: BTreeSet<_> = self.signers.iter().map(|signer| signer.id).collect();
         if signers.len() != self.signers.len() {
-            return twice("signer");
+            return invalid(reasons::duplicate_initial_signer());
         }
         let labeled = self.signers.iter().filter_map(|signer| signer.label.as_ref());
         if labeled.clone().collect::<BTreeSet<_>>().len() != labeled.count() {
-            return invalid("two signers have the same label");
+            return invalid(reasons::duplicate_signer_label());
         }
         let governance = ActiveGovernance::from(self);
         governance.check_witnesses()?;
@@ -104,8 +104,8 @@ impl Initialized {
                         .is_some_and(|key| key.verify(&text, &evidence))
             });
             if !signed {
-                let reason = format!("{} has not signed the genesis message", user.id);
-                return ErrorCode::GovernanceSignature.refuse(reason);
+                return ErrorCode::GovernanceSignature
+                    .refuse(reasons::genesis_signature_missing(user.id));
             }
         }
         Ok(())

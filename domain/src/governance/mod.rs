@@ -35,9 +35,10 @@ pub use witnessing::{
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, Refusal, SignerId, Timestamp,
-    UserId,
+    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, Reason, Refusal, SignerId,
+    Timestamp, UserId,
     policy::{AllowlistDates, Destination, Label, Policy},
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -118,9 +119,9 @@ impl Governance {
     ///
     /// [`ErrorCode::GovernanceState`] if the log is not initialized.
     pub fn in_force(&self) -> Result<&ActiveGovernance, Refusal> {
-        self.0.as_ref().ok_or_else(|| {
-            Refusal::new(ErrorCode::GovernanceState, "this log has no governance configuration yet")
-        })
+        self.0
+            .as_ref()
+            .ok_or_else(|| Refusal::new(ErrorCode::GovernanceState, reasons::log_not_initialized()))
     }
 }
 
@@ -133,10 +134,7 @@ impl ActiveGovernance {
     /// [`ErrorCode::RoleMissing`] if the user is unknown or lacks the role.
     pub fn require_role(&self, user: UserId, role: Role) -> Result<&User, Refusal> {
         self.users.get(&user).filter(|user| user.roles.contains(&role)).ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::RoleMissing,
-                format!("user {user} does not have the role {}", role.name()),
-            )
+            Refusal::new(ErrorCode::RoleMissing, reasons::role_required(user, &[role]))
         })
     }
 
@@ -169,8 +167,8 @@ impl ActiveGovernance {
         policy.check()?;
         if Some(policy.version) != self.policy.version.checked_add(1) {
             let next = self.policy.version.saturating_add(1);
-            let reason = format!("the next policy has version {next}, not {}", policy.version);
-            return ErrorCode::PolicyInvalid.refuse(reason);
+            return ErrorCode::PolicyInvalid
+                .refuse(reasons::policy_version_unexpected(next, policy.version));
         }
         policy.check_keeps_tokens(&self.policy)?;
         let next = Self { policy: policy.clone(), ..self.clone() };
@@ -213,7 +211,7 @@ impl ActiveGovernance {
     }
 }
 
-fn invalid<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::GovernanceInvalid.refuse(reason)
 }
 
@@ -261,11 +259,9 @@ impl Aggregate for Governance {
                 Ok(vec![certificate.into()])
             }
             (Some(_), Command::Initialize(_)) => {
-                ErrorCode::GovernanceState.refuse("this log already has a governance configuration")
+                ErrorCode::GovernanceState.refuse(reasons::log_already_initialized())
             }
-            (None, _) => {
-                ErrorCode::GovernanceState.refuse("this log has no governance configuration yet")
-            }
+            (None, _) => ErrorCode::GovernanceState.refuse(reasons::log_not_initialized()),
         }
     }
 

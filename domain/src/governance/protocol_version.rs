@@ -6,7 +6,7 @@
 //! introduces version N. See `docs/develop/protocol-versions.md`.
 
 use super::{ActiveGovernance, GovernanceEvent, UserChange};
-use crate::{ErrorCode, Event, Refusal, Stream};
+use crate::{ErrorCode, Event, Refusal, Stream, reasons};
 
 /// The newest protocol version that this build supports, and the one that new logs start with. All
 /// earlier versions are supported too.
@@ -14,14 +14,13 @@ pub const NEWEST_PROTOCOL_VERSION: u32 = 1;
 
 /// The log requires a protocol version that this build does not support.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "protocol version {0} of the log needs release {0}.0 or newer, and this program knows only protocol versions up to {NEWEST_PROTOCOL_VERSION}"
-)]
+#[error("{}", reasons::protocol_version_unsupported(*.0, NEWEST_PROTOCOL_VERSION))]
 pub struct UnknownProtocolVersion(pub u32);
 
 impl From<UnknownProtocolVersion> for Refusal {
     fn from(error: UnknownProtocolVersion) -> Self {
-        Self::new(ErrorCode::ProtocolVersion, error.to_string())
+        let reason = reasons::protocol_version_unsupported(error.0, NEWEST_PROTOCOL_VERSION);
+        Self::new(ErrorCode::ProtocolVersion, reason)
     }
 }
 
@@ -58,10 +57,7 @@ impl ActiveGovernance {
     /// rule that had a bug.
     pub(super) fn change_protocol_version(&mut self, protocol_version: u32) -> Result<(), Refusal> {
         if protocol_version <= self.protocol_version {
-            let reason = format!(
-                "the log has protocol version {}, so name a later one",
-                self.protocol_version
-            );
+            let reason = reasons::protocol_version_not_newer(self.protocol_version);
             return Err(Refusal::new(ErrorCode::ProtocolVersion, reason));
         }
         self.protocol_version = protocol_version;

@@ -35,13 +35,13 @@ pub struct GovernanceQuorums {
 pub(super) const MAX_DELAY_S: u64 = 30 * 86_400;
 
 impl GovernanceQuorums {
-    /// Returns every quorum that must be satisfiable, with its name for use in refusals.
+    /// Returns every quorum that must be satisfiable, with the name of its field.
     pub(super) fn lists(&self) -> Vec<(&'static str, &Vec<Requirement>)> {
         let mut lists = vec![
-            ("the policy", &self.policy),
+            ("policy", &self.policy),
             ("users", &self.users),
             ("keys", &self.keys),
-            ("releases", &self.release),
+            ("release", &self.release),
         ];
         if !self.compliance.is_empty() {
             lists.push(("compliance", &self.compliance));

@@ -7,10 +7,11 @@
 
 use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
 use crate::{
-    Bytes, ErrorCode, Refusal, UserId,
+    Bytes, ErrorCode, Reason, Refusal, UserId,
     approval_key::ApprovalKey,
-    policy::{Groups, PolicyRule, Quorums, Requirement},
+    policy::{Groups, PolicyRule, Quorums, Requirement, TimeSpan},
     proposal::Subject,
+    reasons,
 };
 use std::collections::BTreeSet;
 
@@ -69,9 +70,7 @@ impl ActiveGovernance {
         if own_roles.is_some_and(|own| roles.iter().any(|role| own.contains(role))) {
             return Ok(());
         }
-        let names: Vec<_> = roles.iter().map(|role| role.name()).collect();
-        let reason = format!("{id} does not have the role {}", names.join(" or "));
-        ErrorCode::RoleMissing.refuse(reason)
+        ErrorCode::RoleMissing.refuse(reasons::role_required(id, roles))
     }
 
     /// Checks that the user or service account may open a proposal about `subject`.
@@ -119,10 +118,12 @@ impl ActiveGovernance {
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
-            self.check_satisfiable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
+            self.check_satisfiable(true, requirements, &groups)
+                .map_err(|cause| unmeetable(reasons::rule_quorum_unreachable(&rule.id, cause)))?;
         }
         if !self.policy.book_transfers.is_empty() {
-            self.check_satisfiable("book-transfers", false, &self.policy.book_transfers, &groups)?;
+            self.check_satisfiable(false, &self.policy.book_transfers, &groups)
+                .map_err(|cause| unmeetable(reasons::book_transfer_quorum_invalid(cause)))?;
         }
         self.check_auto_approvers(&groups)
     }
@@ -145,12 +146,8 @@ impl ActiveGovernance {
         let Some((rule, count)) = rules.find(|(_, count)| usize::from(*count) > allowed) else {
             return Ok(());
         };
-        let reason = format!(
-            "rule {} requires {count} observers, but {enrolled} service accounts have the role observer: enroll \
-             observers before a policy requires them",
-            rule.id
-        );
-        ErrorCode::QuorumUnmeetable.refuse(reason)
+        ErrorCode::QuorumUnmeetable
+            .refuse(reasons::too_few_observers_enrolled(&rule.id, count, enrolled))
     }
 
     /// Refuses a rule that auto-approvers alone could satisfy, unless a velocity limit bounds how
@@ -163,13 +160,7 @@ impl ActiveGovernance {
                 && !self.policy.limits(&rule.scope, rule.effect.inner().only_asset())
         };
         let Some((rule, _)) = self.policy.required().find(is_unlimited) else { return Ok(()) };
-        let reason = format!(
-            "rule {}: auto-approvers alone could approve these transfers, so a `velocity` rule must limit \
-             the amount or the value of all of them within an hour or more, for each wallet or for all \
-             together",
-            rule.id
-        );
-        ErrorCode::PolicyInvalid.refuse(reason)
+        ErrorCode::PolicyInvalid.refuse(reasons::auto_approval_unlimited(&rule.id))
     }
 
     fn check_keys(&self) -> Result<(), Refusal> {
@@ -182,7 +173,7 @@ impl ActiveGovernance {
         // A key shared by two users would let one of them vote twice.
         match users.map(ApprovalKey::public).chain(service_accounts).find(|key| !seen.insert(key)) {
             Some(key) => {
-                ErrorCode::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
+                ErrorCode::ApprovalKeyInvalid.refuse(reasons::key_enrolled_twice(&key.to_string()))
             }
             None => Ok(()),
         }
@@ -195,14 +186,15 @@ impl ActiveGovernance {
         let quorums = &self.quorums;
         let is_administrator = |user: &User| user.roles.contains(&Role::Administrator);
         if !self.users.values().any(is_administrator) {
-            return ErrorCode::LastAdministrator.refuse("nobody would be an administrator");
+            return ErrorCode::LastAdministrator.refuse(reasons::no_administrator_left());
         }
         if quorums.policy_delay_s > quorums::MAX_DELAY_S {
-            return invalid("a new policy can wait for 30 days at most");
+            return invalid(reasons::veto_period_too_long(TimeSpan(quorums::MAX_DELAY_S)));
         }
         let groups = self.groups_without_auto_approvers();
-        for (what, list) in quorums.lists() {
-            self.check_satisfiable(what, false, list, &groups)?;
+        for (name, list) in quorums.lists() {
+            self.check_satisfiable(false, list, &groups)
+                .map_err(|cause| unmeetable(reasons::governance_quorum_unreachable(name, cause)))?;
         }
         let approvals = Quorums::resolve(&quorums.policy, &groups).approvals();
         let of_rules = self.policy.required().map(|(_, requirements)| requirements);
@@ -212,11 +204,8 @@ impl ActiveGovernance {
             });
         let strictest: usize = approvals_by_rule.map(Iterator::sum).max().unwrap_or(0);
         if approvals < strictest {
-            let reason = format!(
-                "a new policy would need {approvals} approvals, but payments need up to {strictest}: a \
-                 new policy must need at least as many"
-            );
-            return ErrorCode::GovernanceTooWeak.refuse(reason);
+            return ErrorCode::GovernanceTooWeak
+                .refuse(reasons::policy_quorum_too_weak(approvals, strictest));
         }
         Ok(())
     }
@@ -225,37 +214,33 @@ impl ActiveGovernance {
     /// and can't vote. A policy rule may require just one approval, because other rules add to it.
     fn check_satisfiable(
         &self,
-        what: &str,
         is_policy_rule: bool,
         requirements: &[Requirement],
         groups: &Groups,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Reason> {
         let quorums = Quorums::resolve(requirements, groups);
         let may_be_alone = is_policy_rule && quorums.approvals() == 1;
         if let Some(part) = quorums.0.iter().find(|part| {
             let users = part.group.len();
             part.approvals == 0 || !(2..=10).contains(&users)
         }) {
-            let users = part.group.len();
-            return ErrorCode::QuorumUnmeetable.refuse(format!(
-                "{what}: {} of {users} users; a group has 2 to 10 approvers with a key",
-                part.approvals
-            ));
+            return Err(reasons::approver_group_invalid(part.approvals, part.group.len()));
         }
         if !may_be_alone {
-            quorums.check().map_err(|refusal| {
-                Refusal::new(ErrorCode::QuorumUnmeetable, format!("{what}: {}", refusal.reason))
-            })?;
+            quorums.check().map_err(|refusal| refusal.reason)?;
         }
         let can_be_initiator = |id: &UserId| {
             Subject::KINDS.iter().any(|kind| self.may(*id, kind.initiator_roles).is_ok())
         };
         for initiator in quorums.users().into_iter().filter(can_be_initiator) {
             if !quorums.reachable_without(&[initiator].into()) {
-                let reason = format!("{what}: if {initiator} asks, too few others can approve");
-                return ErrorCode::QuorumUnmeetable.refuse(reason);
+                return Err(reasons::quorum_needs_initiator(initiator));
             }
         }
         Ok(())
     }
+}
+
+fn unmeetable(reason: Reason) -> Refusal {
+    Refusal::new(ErrorCode::QuorumUnmeetable, reason)
 }

@@ -7,7 +7,8 @@
 
 use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
-    Bytes, ErrorCode, Head, LogId, Refusal, UserId, approval_key::VoteEvidence, approval_message,
+    Bytes, ErrorCode, Head, LogId, Reason, Refusal, UserId, approval_key::VoteEvidence,
+    approval_message, reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -48,26 +49,25 @@ impl LogRolledBack {
     /// or lacks valid signatures from the policy quorum.
     pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
         let Rollback { log, number, abandoned, from } = &self.rollback;
-        let refuse = |reason: String| ErrorCode::LogRollback.refuse(reason);
+        let refuse = |reason: Reason| ErrorCode::LogRollback.refuse(reason);
         if *log != governance.log {
-            return refuse(format!("the certificate is for log {log}, this is {}", governance.log));
+            return refuse(reasons::rollback_for_other_log(*log, governance.log));
         }
         // Gaps are allowed, because the abandoned entries may themselves contain rollbacks.
         if *number <= governance.rollbacks {
             let last = governance.rollbacks;
-            return refuse(format!(
-                "rollback {number} can't follow rollback {last}: use a higher number"
-            ));
+            return refuse(reasons::rollback_number_stale(*number, last));
         }
         if *from != head {
-            return refuse(format!(
-                "the certificate continues from entry {} with hash {}, but the log ends at entry \
-                 {} with hash {}",
-                from.position, from.leaf, head.position, head.leaf
+            return refuse(reasons::rollback_head_mismatch(
+                from.position,
+                from.leaf,
+                head.position,
+                head.leaf,
             ));
         }
         if abandoned.position <= from.position {
-            return refuse("no entry is given up, so the log needs no certificate".to_owned());
+            return refuse(reasons::rollback_abandons_nothing());
         }
         self.check_signatures(governance)
     }
@@ -79,27 +79,27 @@ impl LogRolledBack {
         for signature in &self.signatures {
             let user = governance.require_role(signature.user, Role::Approver)?;
             if !quorums.users().contains(&signature.user) || !agreed.insert(signature.user) {
-                let reason =
-                    format!("{} signed twice, or is not in the quorum's group", signature.user);
-                return ErrorCode::ApproverNotInGroup.refuse(reason);
+                return ErrorCode::ApproverNotInGroup
+                    .refuse(reasons::rollback_approver_ineligible(signature.user));
             }
             let Some(key) = user.approval_key(&signature.key) else {
-                let reason =
-                    format!("{} is not an approval key of {}", signature.key, signature.user);
-                return ErrorCode::ApprovalKeyUnknown.refuse(reason);
+                return ErrorCode::ApprovalKeyUnknown.refuse(reasons::approval_key_not_enrolled(
+                    &signature.key.to_string(),
+                    signature.user,
+                ));
             };
             let text = approval_message::rollback(&self.rollback, signature.user);
             let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
-                let reason = format!("{} did not sign this rollback", signature.user);
-                return ErrorCode::ApprovalSignature.refuse(reason);
+                return ErrorCode::ApprovalSignature
+                    .refuse(reasons::rollback_signature_invalid(signature.user));
             }
         }
         if !quorums.satisfied_by(&agreed) {
             let signed = agreed.len();
             let needed = quorums.approvals();
-            let reason = format!("{signed} of the quorum signed, but {needed} must");
-            return ErrorCode::LogRollback.refuse(reason);
+            return ErrorCode::LogRollback
+                .refuse(reasons::rollback_quorum_not_reached(signed, needed));
         }
         Ok(())
     }

@@ -5,7 +5,9 @@
 //! with a [`ServiceAccountSignature`].
 
 use super::{ActiveGovernance, Role, invalid};
-use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, approval_message, policy::Label};
+use crate::{
+    Bytes, ErrorCode, Refusal, Timestamp, UserId, approval_message, policy::Label, reasons,
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -67,16 +69,13 @@ impl ActiveGovernance {
         text: &str,
     ) -> Result<(), Refusal> {
         let Some(service_account) = self.compliance_server(signed.service_account) else {
-            let reason = format!(
-                "{} is no service account with the role compliance",
-                signed.service_account
-            );
-            return ErrorCode::RoleMissing.refuse(reason);
+            return ErrorCode::RoleMissing
+                .refuse(reasons::not_a_compliance_server(signed.service_account));
         };
         if approval_message::verify(&service_account.key, text, &signed.signature) {
             return Ok(());
         }
-        ErrorCode::ScreeningInvalid.refuse("the compliance server did not sign this")
+        ErrorCode::ScreeningInvalid.refuse(reasons::compliance_signature_invalid())
     }
 }
 
@@ -91,32 +90,19 @@ impl ServiceAccount {
             )
         };
         if self.roles.is_empty() || !self.roles.iter().all(is_allowed) {
-            return invalid(format!(
-                "service account {id}: its roles must be one or more of initiator, viewer, auditor, \
-                 compliance and observer"
-            ));
+            return invalid(reasons::service_account_roles_invalid(id));
         }
         if self.roles.contains(&Role::Observer) && self.roles.contains(&Role::Initiator) {
-            let reason = format!(
-                "service account {id}: an observer can't ask for payments, so it isn't an initiator"
-            );
-            return ErrorCode::RoleSeparation.refuse(reason);
+            return ErrorCode::RoleSeparation.refuse(reasons::observer_role_conflict(id));
         }
         if !approval_message::is_public_key(&self.key) {
-            return invalid(format!(
-                "service account {id}: {} is not an Ed25519 public key",
-                self.key
-            ));
+            return invalid(reasons::service_account_key_invalid(id, &self.key.to_string()));
         }
         if let Some(scope) = self.scopes.iter().find(|scope| !scope.is_id()) {
-            return invalid(format!("service account {id}: no operation is called `{scope}`"));
+            return invalid(reasons::service_account_scope_invalid(id, scope));
         }
         match self.networks.iter().find(|block| !is_cidr_block(block)) {
-            Some(block) => invalid(format!(
-                "service account {id}: `{}` is not a network: expected its first address and the length of \
-                 its prefix, such as 192.0.2.0/24",
-                block.escape_debug()
-            )),
+            Some(block) => invalid(reasons::service_account_cidr_invalid(id, block)),
             None => Ok(()),
         }
     }

@@ -5,7 +5,7 @@
 //! caller must check that a signer holds no key before retiring it.
 
 use super::{ActiveGovernance, invalid};
-use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, signer::SignerBuild};
+use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, reasons, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
 /// A change to the set of enrolled signers.
@@ -144,8 +144,7 @@ impl ActiveGovernance {
                 other.id != enrollment.id && other.sealing_key == enrollment.sealing_key
             };
             if let Some(other) = next.signers.values().find(shares_key) {
-                let other = other.id;
-                return invalid(format!("signer {other} already has this sealing key"));
+                return invalid(reasons::sealing_key_reused(other.id));
             }
         }
         next.check_witnesses()?;
@@ -158,15 +157,14 @@ impl ActiveGovernance {
         match change {
             SignerChange::Enroll(enrollment) => {
                 if self.signers.contains_key(&enrollment.id) {
-                    let reason = format!("signer {} is enrolled already", enrollment.id);
-                    return ErrorCode::SignerState.refuse(reason);
+                    return ErrorCode::SignerState
+                        .refuse(reasons::signer_already_enrolled(enrollment.id));
                 }
                 self.signers.insert(enrollment.id, enrollment.clone());
             }
             SignerChange::Retire { signer } => {
                 if self.signers.remove(signer).is_none() {
-                    return ErrorCode::SignerState
-                        .refuse(format!("no signer is enrolled as {signer}"));
+                    return ErrorCode::SignerState.refuse(reasons::signer_not_enrolled(*signer));
                 }
             }
         }

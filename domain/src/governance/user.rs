@@ -7,7 +7,7 @@
 
 use super::invalid;
 use crate::{
-    Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label,
+    Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label, reasons,
     text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -49,44 +49,36 @@ impl User {
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let Self { id, roles, groups, approval_keys, invitation: _, auto_approver } = self;
         if roles.is_empty() {
-            return invalid(format!("{id} has no role"));
+            return invalid(reasons::user_without_role(*id));
         }
         if *id == UserId::SERVER {
-            return invalid(format!("{id} stands for the server: choose another id"));
+            return invalid(reasons::user_id_reserved(*id));
         }
         if roles.contains(&Role::Observer) {
-            return invalid(format!("{id}: only a service account can be an observer"));
+            return invalid(reasons::user_cannot_be_observer(*id));
         }
         let is_excluded =
             |role: &Role| !matches!(role, Role::Administrator | Role::Viewer | Role::Auditor);
         if roles.contains(&Role::Administrator) && roles.iter().any(is_excluded) {
-            let reason = format!(
-                "{id}: an administrator runs the system and has no say over funds: no role but \
-                 viewer and auditor goes with it"
-            );
-            return ErrorCode::RoleSeparation.refuse(reason);
+            return ErrorCode::RoleSeparation.refuse(reasons::administrator_role_conflict(*id));
         }
         if !groups.is_empty() && !roles.contains(&Role::Approver) {
-            return invalid(format!("{id}: only approvers are in groups"));
+            return invalid(reasons::group_member_not_approver(*id));
         }
         if let Some(group) = groups.iter().find(|group| !group.is_id()) {
-            return invalid(format!(
-                "{id}: the group `{group}` must have 1 to 40 of a-z, 0-9 and -"
-            ));
+            return invalid(reasons::group_name_invalid(*id, group));
         }
         let may_sign = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
         if !approval_keys.is_empty() && !may_sign {
-            return invalid(format!("{id}: only approvers and compliance have keys to sign with"));
+            return invalid(reasons::approval_key_without_role(*id));
         }
         if *auto_approver {
             let is_ed25519 = |key: &ApprovalKey| matches!(key, ApprovalKey::Ed25519 { .. });
             if roles.iter().any(|role| *role != Role::Approver) || groups.is_empty() {
-                return invalid(format!(
-                    "{id}: an auto-approver is an approver in a group, nothing else"
-                ));
+                return invalid(reasons::auto_approver_rights_invalid(*id));
             }
             if !approval_keys.iter().all(is_ed25519) {
-                return invalid(format!("{id}: an auto-approver approves with an Ed25519 key"));
+                return invalid(reasons::auto_approver_key_not_ed25519(*id));
             }
         }
         approval_keys.iter().try_for_each(ApprovalKey::check)

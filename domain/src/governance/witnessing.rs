@@ -9,7 +9,7 @@
 //! configuration. The number required depends on the key.
 
 use super::{ActiveGovernance, Enrollment, invalid, origin};
-use crate::{Bytes, Refusal, approval_message, text::named_enum};
+use crate::{Bytes, Refusal, approval_message, policy::TimeSpan, reasons, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
@@ -80,15 +80,16 @@ impl Witnessing {
     /// the number of connected signers, and `reserved` is the prefix of the log's own key names.
     fn check(&self, signers: usize, reserved: &str) -> Result<(), Refusal> {
         if !(LOWEST_MAX_AGE_S..=HIGHEST_MAX_AGE_S).contains(&self.max_age_s) {
-            return invalid(format!(
-                "cosignatures count for {LOWEST_MAX_AGE_S} to {HIGHEST_MAX_AGE_S} seconds, not \
-                 for {}",
-                self.max_age_s
+            return invalid(reasons::duration_out_of_range(
+                "witnessing.max_age_s",
+                TimeSpan(self.max_age_s),
+                TimeSpan(LOWEST_MAX_AGE_S),
+                TimeSpan(HIGHEST_MAX_AGE_S),
             ));
         }
         let witnesses = signers.saturating_add(self.outside.len());
         if !(1..=MAX_WITNESSES).contains(&witnesses) {
-            return invalid(format!("a log has 1 to {MAX_WITNESSES} witnesses, not {witnesses}"));
+            return invalid(reasons::witness_count_out_of_range(witnesses, MAX_WITNESSES));
         }
         let mut names = BTreeSet::new();
         let mut keys = BTreeSet::new();
@@ -96,23 +97,16 @@ impl Witnessing {
             let name = &witness.name;
             let is_forbidden = |c: char| c.is_whitespace() || c.is_control() || c == '+';
             if name.is_empty() || name.len() > MAX_NAME_BYTES || name.chars().any(is_forbidden) {
-                return invalid(format!(
-                    "`{}` can't be a witness's name: use 1 to {MAX_NAME_BYTES} bytes without \
-                     spaces, plus signs and control characters",
-                    name.escape_debug()
-                ));
+                return invalid(reasons::witness_name_invalid(name, MAX_NAME_BYTES));
             }
             if name.starts_with(reserved) {
-                return invalid(format!(
-                    "the witness {name} must not have a name that begins with {reserved}, like the \
-                     log's own"
-                ));
+                return invalid(reasons::witness_name_reserved(name, reserved));
             }
             if !names.insert(name) {
-                return invalid(format!("the witness {name} is named twice"));
+                return invalid(reasons::duplicate_witness_name(name));
             }
             if !keys.insert(&witness.key) {
-                return invalid(format!("the key of the witness {name} is enrolled twice"));
+                return invalid(reasons::duplicate_witness_key(name));
             }
             if witness.algorithm == WitnessAlgorithm::MlDsa44 {
                 check_ml_dsa_44(&witness.key)?;
@@ -172,7 +166,9 @@ impl ActiveGovernance {
         let ml_dsa_44 = &self.log_key_ml_dsa_44;
         let origin = key_name(&self.origin())?;
         let verifier = LogVerifier::new(&origin, ed25519.as_slice(), ml_dsa_44.as_slice());
-        verifier.or_else(|error| invalid(format!("{origin}: {error}")))
+        verifier.or_else(|error| {
+            invalid(reasons::checkpoint_key_invalid(&self.origin()).with_diagnostic(error))
+        })
     }
 
     /// Returns the policy that a published checkpoint must satisfy: the log's signatures, and those
@@ -203,7 +199,7 @@ impl ActiveGovernance {
             keys.push(verifier_key(&outside.name, outside.algorithm, &outside.key)?);
         }
         let policy = WitnessPolicy::majority(self.log_verifier()?, keys, cosignatures);
-        policy.or_else(|error| invalid(error.to_string()))
+        policy.or_else(|error| invalid(reasons::witness_policy_invalid().with_diagnostic(error)))
     }
 
     /// Returns the Ed25519 identity and witness keys of all signers.
@@ -218,27 +214,28 @@ impl ActiveGovernance {
     pub(super) fn check_witnesses(&self) -> Result<(), Refusal> {
         let has_wrong_length = |signer: &&Enrollment| signer.sealing_key.array::<32>().is_none();
         if let Some(signer) = self.signers.values().find(has_wrong_length) {
-            return invalid(format!("{}: a sealing key has 32 bytes", signer.id));
+            return invalid(reasons::sealing_key_length_invalid(signer.id));
         }
         let ed25519_keys =
             self.signer_keys().chain([&self.log_key]).chain(self.witnessing.ed25519());
         let mut seen = BTreeSet::new();
         for key in ed25519_keys {
             if !approval_message::is_public_key(key) || !seen.insert(key) {
-                return invalid(format!("{key} is not an Ed25519 public key, or is named twice"));
+                return invalid(reasons::ed25519_key_invalid_or_reused(&key.to_string()));
             }
         }
         check_ml_dsa_44(&self.log_key_ml_dsa_44)?;
         self.witnessing.check(self.connected().count(), &origin(self.log, 0))?;
         if self.witnessing.outside.iter().any(|witness| witness.key == self.log_key_ml_dsa_44) {
-            return invalid("the log can't be its own witness");
+            return invalid(reasons::log_is_own_witness());
         }
         Ok(())
     }
 }
 
 fn key_name(name: &str) -> Result<KeyName, Refusal> {
-    KeyName::new(name).or_else(|error| invalid(format!("{name}: {error}")))
+    KeyName::new(name)
+        .or_else(|error| invalid(reasons::checkpoint_key_invalid(name).with_diagnostic(error)))
 }
 
 fn verifier_key(
@@ -251,7 +248,7 @@ fn verifier_key(
         WitnessAlgorithm::MlDsa44 => KeyAlgorithm::MlDsa44Cosignature,
     };
     let key = VerifierKey::new(key_name(name)?, algorithm, key.as_slice());
-    key.or_else(|error| invalid(format!("{name}: {error}")))
+    key.or_else(|error| invalid(reasons::checkpoint_key_invalid(name).with_diagnostic(error)))
 }
 
 /// Checks only the length, because every byte string of that length is a valid public key.
@@ -260,5 +257,5 @@ fn check_ml_dsa_44(key: &Bytes) -> Result<(), Refusal> {
         return Ok(());
     }
     let length = key.as_slice().len();
-    invalid(format!("an ML-DSA-44 public key has {ML_DSA_44_KEY_BYTES} bytes, not {length}"))
+    invalid(reasons::ml_dsa_key_length_invalid(ML_DSA_44_KEY_BYTES, length))
 }

@@ -24,6 +24,7 @@ catalog! {
     contract_call,
     freeze,
     general,
+    governance,
     identifier,
     key,
     outcomes,

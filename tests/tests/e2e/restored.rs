@@ -241,14 +241,14 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let signatures = [sign_rollback(strongroom, &draft, 0), sign_rollback(strongroom, &draft, 1)];
     // Tries too few signatures, one user's twice, and signatures for another draft.
     let error = refused(&mut apply_rollback(strongroom, &draft, &signatures[..1], &certificate));
-    assert!(error.contains("1 of the quorum signed, but 2 must"), "{error}");
+    assert!(error.contains("1 given, 2 required"), "{error}");
     let twice = [signatures[0].clone(), signatures[0].clone()];
     let error = refused(&mut apply_rollback(strongroom, &draft, &twice, &certificate));
-    assert!(error.contains("signed twice"), "{error}");
+    assert!(error.contains("signed the rollback twice"), "{error}");
     let other = path("other");
     draft_rollback(strongroom, &format!("99999:{}", "ab".repeat(32)), &other);
     let error = refused(&mut apply_rollback(strongroom, &other, &signatures, &certificate));
-    assert!(error.contains("did not sign this rollback"), "{error}");
+    assert!(error.contains("not valid for this rollback"), "{error}");
     assert!(!certificate.exists(), "a refused certificate is not written");
     must(&mut apply_rollback(strongroom, &draft, &signatures, &certificate));
     let error = refused(&mut apply_rollback(strongroom, &draft, &signatures, &path("again")));

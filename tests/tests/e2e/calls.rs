@@ -377,7 +377,7 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
     contracts.assert_refused(&wrap, "call-invalid", "a wallet of its own");
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
-    contracts.assert_refused(&payment, "destination-allowlist", "no plain payments");
+    contracts.assert_refused(&payment, "destination-allowlist", "only for function calls");
     let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");
     contracts.assert_refused(&unlisted, "destination-allowlist", "call_function_not_found");
 }

@@ -36,6 +36,7 @@ use strongroom_domain::{
     FundsModel, Intent, Network, Refusal, SignatureKind, Timestamp, Token, Tokens, TransferId,
     Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
+    reasons,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal,
         InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer,
@@ -437,6 +438,38 @@ fn an_approved_payment_is_permitted() {
         let checked = withdrawal.judge(payment).unwrap();
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
     }
+}
+
+/// The log has only the reason, so it must identify the failed check in every family.
+#[test]
+fn a_refusal_names_the_field_that_differs() {
+    for network in Network::ALL {
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+        let Intent { asset, amount, destination, .. } = withdrawal.intent.clone();
+
+        withdrawal.intent.amount = sats(1);
+        let expected =
+            reasons::transaction_amount_mismatch(asset.amount(amount), asset.amount(sats(1)));
+        assert_eq!(withdrawal.judge(payment.clone()).unwrap_err().reason, expected, "{network}");
+
+        let approved: Address = "elsewhere".parse().unwrap();
+        let expected = reasons::transaction_destination_mismatch(&destination, &approved);
+        withdrawal.intent.destination = approved;
+        assert_eq!(withdrawal.judge(payment).unwrap_err().reason, expected, "{network}");
+    }
+}
+
+#[test]
+fn a_refusal_distinguishes_a_wrong_nonce_from_a_short_reservation() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
+    let [honest, other] =
+        [NONCE, OTHER_NONCE].map(|nonce| withdrawal.payment(&withdrawal.intent, &utxos(), nonce));
+    let refusal = withdrawal.judge(other).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_nonce_not_reserved(OTHER_NONCE));
+    withdrawal.reserve_native(1);
+    let refusal = withdrawal.judge(honest).unwrap_err();
+    assert_eq!(refusal.reason, reasons::transaction_funds_not_reserved());
 }
 
 #[test]

@@ -221,7 +221,7 @@ async fn a_transaction_pays_what_was_approved() {
     intent.amount = Amount::new(7);
     let unsigned = unsigned_tx(&intent, 0).to_bytes();
     ledger.authorize_attempt(1, 1, unsigned, HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "it pays 7 of ethereum-dev/eth to").await;
+    assert_violation(&ledger, "pays 0.000000000000000007 ETH").await;
 }
 
 #[tokio::test]
@@ -229,7 +229,7 @@ async fn a_transaction_uses_the_account_nonce_that_was_set_aside() {
     let (mut ledger, intent) = approved();
     let unsigned = unsigned_tx(&intent, 3).to_bytes();
     ledger.authorize_attempt(1, 1, unsigned, HIGHEST_COST).unwrap();
-    assert_violation(&ledger, "reserved for the transfer").await;
+    assert_violation(&ledger, "uses nonce 3").await;
 }
 
 #[tokio::test]
@@ -237,7 +237,7 @@ async fn a_transaction_costs_no_more_than_the_log_says() {
     let (mut ledger, intent) = approved();
     let unsigned = unsigned_tx(&intent, 0);
     ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST - 1).unwrap();
-    assert_violation(&ledger, "can cost 42000000000000").await;
+    assert_violation(&ledger, "up to 0.000042 ETH").await;
     // Transactions of type 2 name the highest price that they pay for gas.
     assert_eq!(signed_tx(&unsigned, ETH_SEED).raw.0[0], 2);
 }

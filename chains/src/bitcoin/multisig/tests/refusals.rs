@@ -6,7 +6,10 @@
 //! accepts only the canonical form that is stored in the event log.
 
 use super::{SCRIPT_TYPES, ScriptType, TestWallet};
-use crate::bitcoin::multisig::{CombineError, OutputKind, PartlySigned, ReadError, UnsignedTx};
+use crate::bitcoin::{
+    DecodeError,
+    multisig::{CombineError, OutputKind, PartlySigned, ReadError, UnsignedTx},
+};
 use bitcoin::{
     Amount as Sats, Psbt, ScriptBuf, Sequence, Witness,
     absolute::LockTime,
@@ -38,17 +41,17 @@ impl Case {
         PartlySigned::read(self.wallet.chain, &self.wallet.descriptor, &self.psbt.serialize())
     }
 
-    /// Asserts that importing the PSBT fails with an error that contains `expected_text`.
-    fn assert_refused(&self, expected_text: &str) {
-        let error = self.import().unwrap_err().to_string();
-        assert!(error.contains(expected_text), "{error}");
+    /// Asserts that importing the PSBT fails with the expected error.
+    fn assert_refused(&self, is_expected: fn(&ReadError) -> bool) {
+        let error = self.import().unwrap_err();
+        assert!(is_expected(&error), "{error}");
     }
 
     /// Asserts that both importing the PSBT and extracting its signatures fail.
-    fn assert_refused_by_both(&self, expected_text: &str) {
-        self.assert_refused(expected_text);
-        let error = self.unsigned.partials(&self.psbt.serialize()).unwrap_err().to_string();
-        assert!(error.contains(expected_text), "{error}");
+    fn assert_refused_by_both(&self, is_expected: fn(&ReadError) -> bool) {
+        self.assert_refused(is_expected);
+        let error = self.unsigned.partials(&self.psbt.serialize()).unwrap_err();
+        assert!(matches!(&error, CombineError::Read(error) if is_expected(error)), "{error}");
     }
 }
 
@@ -112,35 +115,35 @@ fn another_transaction_is_refused_despite_valid_signatures() {
 fn an_unproven_amount_is_refused() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo = None;
-    case.assert_refused("lacks the whole transaction");
+    case.assert_refused(|error| matches!(error, ReadError::NoPrevious { .. }));
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo.as_mut().unwrap().output[1].value = Sats::from_sat(7);
-    case.assert_refused("another transaction or output");
+    case.assert_refused(|error| matches!(error, ReadError::WrongPrevious { .. }));
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(7);
-    case.assert_refused("another transaction or output");
+    case.assert_refused(|error| matches!(error, ReadError::WrongPrevious { .. }));
     // Taproot signatures commit to the amount, so a wrong amount makes them invalid.
     let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(99_999);
-    case.assert_refused("no cosigner made");
+    case.assert_refused(|error| matches!(error, ReadError::Signature { .. }));
 }
 
 #[test]
 fn signatures_must_cover_the_whole_transaction() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].sighash_type = Some(EcdsaSighashType::None.into());
-    case.assert_refused("sighash");
+    case.assert_refused(|error| matches!(error, ReadError::Sighash { .. }));
     let mut case = self::case(ScriptType::P2wsh);
     let signature = case.psbt.inputs[0].partial_sigs.values_mut().next().unwrap();
     signature.sighash_type = EcdsaSighashType::AllPlusAnyoneCanPay;
-    case.assert_refused_by_both("sighash");
+    case.assert_refused_by_both(|error| matches!(error, ReadError::Sighash { .. }));
     let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::Single));
-    case.assert_refused("sighash");
+    case.assert_refused(|error| matches!(error, ReadError::Sighash { .. }));
     let mut case = self::case(ScriptType::P2tr);
     let signature = case.psbt.inputs[0].tap_script_sigs.values_mut().next().unwrap();
     signature.sighash_type = TapSighashType::All;
-    case.assert_refused_by_both("sighash");
+    case.assert_refused_by_both(|error| matches!(error, ReadError::Sighash { .. }));
 }
 
 #[test]
@@ -152,7 +155,7 @@ fn an_invalid_signature_is_refused_in_every_field() {
         let second = &mut case.psbt.inputs[1];
         second.partial_sigs = first.partial_sigs;
         second.tap_script_sigs = first.tap_script_sigs;
-        case.assert_refused_by_both("no cosigner made");
+        case.assert_refused_by_both(|error| matches!(error, ReadError::Signature { .. }));
         // A signature attributed to a key that is not a cosigner's.
         let mut case = self::case(script_type);
         let input = &mut case.psbt.inputs[0];
@@ -163,11 +166,11 @@ fn an_invalid_signature_is_refused_in_every_field() {
         if let Some(((_, leaf), signature)) = input.tap_script_sigs.pop_first() {
             input.tap_script_sigs.insert((foreign_key.x_only_public_key().0, leaf), signature);
         }
-        case.assert_refused_by_both("no cosigner made");
+        case.assert_refused_by_both(|error| matches!(error, ReadError::Signature { .. }));
         // An invalid signature in a finalized witness.
         let mut case = self::case(script_type);
         case.psbt.inputs[0].final_script_witness = Some(Witness::from_slice(&[[1]; 3]));
-        case.assert_refused_by_both("no cosigner made");
+        case.assert_refused_by_both(|error| matches!(error, ReadError::Signature { .. }));
     }
 }
 
@@ -188,10 +191,10 @@ fn fields_of_other_software_are_ignored() {
 fn a_script_that_differs_from_the_descriptor_is_refused() {
     let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].redeem_script = Some(ScriptBuf::new());
-    case.assert_refused("another script");
+    case.assert_refused(|error| matches!(error, ReadError::Script { .. }));
     let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[0].witness_script = Some(ScriptBuf::from_bytes(vec![0x51]));
-    case.assert_refused("another script");
+    case.assert_refused(|error| matches!(error, ReadError::Script { .. }));
 }
 
 #[test]
@@ -221,7 +224,7 @@ fn foreign_utxos_are_refused_even_with_our_key_paths() {
         let mut case = self::case(script_type);
         case.psbt.inputs[0].bip32_derivation.clear();
         case.psbt.inputs[0].tap_key_origins.clear();
-        case.assert_refused("not shown to be on an address");
+        case.assert_refused(|error| matches!(error, ReadError::Foreign { .. }));
         let mut case = self::case(script_type);
         let (derivation, origins) = {
             let second = &case.psbt.inputs[1];
@@ -229,7 +232,7 @@ fn foreign_utxos_are_refused_even_with_our_key_paths() {
         };
         case.psbt.inputs[0].bip32_derivation = derivation;
         case.psbt.inputs[0].tap_key_origins = origins;
-        case.assert_refused("not shown to be on an address");
+        case.assert_refused(|error| matches!(error, ReadError::Foreign { .. }));
     }
 }
 
@@ -238,13 +241,13 @@ fn time_locks_and_malformed_transactions_are_refused() {
     for script_type in SCRIPT_TYPES {
         let mut case = case(script_type);
         case.psbt.unsigned_tx.input[0].sequence = Sequence::from_height(9);
-        case.assert_refused("no time locks");
+        case.assert_refused(|error| matches!(error, ReadError::Waits { .. }));
         let mut case = self::case(script_type);
         case.psbt.unsigned_tx.lock_time = LockTime::from_time(1_700_000_000).unwrap();
-        case.assert_refused("no time locks");
+        case.assert_refused(|error| matches!(error, ReadError::Waits { .. }));
         let mut case = self::case(script_type);
         case.psbt.unsigned_tx.output[0].value = Sats::from_sat(900_000);
-        case.assert_refused("worth more");
+        case.assert_refused(|error| matches!(error, ReadError::Decode(DecodeError::Money)));
         let mut long = case.psbt.serialize();
         long.push(0);
         assert!(PartlySigned::read(case.wallet.chain, &case.wallet.descriptor, &long).is_err());
@@ -265,19 +268,24 @@ fn logged_transactions_must_be_canonical() {
         let change = |change: &dyn Fn(&mut Psbt)| {
             let mut psbt = Psbt::deserialize(ours.as_slice()).unwrap();
             change(&mut psbt);
-            UnsignedTx::parse(chain, &psbt.serialize()).unwrap_err().to_string()
+            UnsignedTx::parse(chain, &psbt.serialize()).unwrap_err()
         };
-        assert!(change(&|psbt| psbt.proprietary.clear()).contains("lacks the field"));
-        assert!(change(&|psbt| psbt.inputs[0].sighash_type = None).contains("canonical"));
-        assert!(change(&|psbt| psbt.xpub.clear()).contains("canonical"));
-        assert!(change(&|psbt| psbt.outputs.reverse()).contains("canonical"));
-        assert!(change(&|psbt| psbt.unsigned_tx.version = Version::ONE).contains("version"));
-        assert!(
-            change(&|psbt| psbt.unsigned_tx.lock_time = LockTime::from_height(9).unwrap())
-                .contains("lock time")
+        assert_eq!(change(&|psbt| psbt.proprietary.clear()), ReadError::NoDescriptor);
+        let not_canonical = ReadError::Decode(DecodeError::NotCanonical);
+        assert_eq!(change(&|psbt| psbt.inputs[0].sighash_type = None), not_canonical);
+        assert_eq!(change(&|psbt| psbt.xpub.clear()), not_canonical);
+        assert_eq!(change(&|psbt| psbt.outputs.reverse()), not_canonical);
+        assert_eq!(
+            change(&|psbt| psbt.unsigned_tx.version = Version::ONE),
+            ReadError::Decode(DecodeError::Version { actual: 1 })
         );
-        assert!(
-            change(&|psbt| psbt.unsigned_tx.input[0].sequence = Sequence::MAX).contains("sequence")
+        assert_eq!(
+            change(&|psbt| psbt.unsigned_tx.lock_time = LockTime::from_height(9).unwrap()),
+            ReadError::Decode(DecodeError::LockTime { actual: 9 })
+        );
+        assert_eq!(
+            change(&|psbt| psbt.unsigned_tx.input[0].sequence = Sequence::MAX),
+            ReadError::Decode(DecodeError::Sequence { input: 0, actual: u32::MAX })
         );
         let signed = case.psbt.serialize();
         assert!(

@@ -6,7 +6,7 @@ use crate::{
     MessageScheme as _,
     bitcoin::{
         Bitcoin, CoinSelection, Destination,
-        multisig::{Output, OutputKind, PartialSignatures, UnsignedTx, build},
+        multisig::{CombineError, Output, OutputKind, PartialSignatures, UnsignedTx, build},
         tests::{intent, sats},
     },
 };
@@ -56,7 +56,7 @@ fn any_m_cosigners_can_spend() {
                 assert_eq!(unsigned.check_signed(&signed.raw).unwrap(), signed);
                 assert_eq!(signed.id, unsigned.id());
                 let few = unsigned.combine(&some[1..]);
-                assert!(few.unwrap_err().to_string().contains("expected at least"));
+                assert!(matches!(few, Err(CombineError::TooFew { .. })));
             }
             // A cosigner who signs twice counts once.
             let twice: Vec<_> = vec![parts[0].clone(); threshold];

@@ -35,6 +35,8 @@ catalog! {
     policy_verdicts,
     price,
     reserves,
+    signer_log,
+    signer_request,
     signer_status,
     transaction_check,
     transfer,

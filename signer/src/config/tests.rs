@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use super::{Config, Sealing};
 
 /// Parses a minimal configuration followed by `rest`, and returns its sealing key or the error.
-fn read(rest: &str) -> Result<Sealing, String> {
+fn read(rest: &str) -> Result<Sealing, crate::Failure> {
     let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
     let config = Config::parse(&format!("{fixed}{rest}"));
-    config.map(|config| config.sealing).map_err(|error| error.to_string())
+    config.map(|config| config.sealing)
 }
 
 const HSM: &str = "[hsm]\nmodule = 'm'\nlabel = 'l'\npin_file = 'p'\n";
@@ -18,11 +18,11 @@ const VAULT: &str = "[vault]\naddress = 'https://v.example'\nca_certificate = 'c
 #[test]
 fn settings_name_exactly_one_sealing_key() {
     let passphrase = Sealing::Passphrase(PathBuf::from("f"));
-    assert_eq!(read("[sealing]\npassphrase_file = 'f'\n"), Ok(passphrase));
+    assert_eq!(read("[sealing]\npassphrase_file = 'f'\n").unwrap(), passphrase);
     let hsm = read(&format!("[sealing]\nhsm_key = 'k-1'\n{HSM}"));
-    assert_eq!(hsm, Ok(Sealing::Hsm("k-1".to_owned())));
+    assert_eq!(hsm.unwrap(), Sealing::Hsm("k-1".to_owned()));
     let vault = read(&format!("[sealing]\nvault_key = 'k.1'\n{VAULT}"));
-    assert_eq!(vault, Ok(Sealing::Vault("k.1".to_owned())));
+    assert_eq!(vault.unwrap(), Sealing::Vault("k.1".to_owned()));
 
     for (text, expected) in [
         (String::new(), "missing field `sealing`"),
@@ -35,7 +35,7 @@ fn settings_name_exactly_one_sealing_key() {
         (format!("[sealing]\nvault_key = ''\n{VAULT}"), "letters, digits"),
         ("[sealing]\npassphrase = 'secret'\n".to_owned(), "unknown field"),
     ] {
-        let refusal = read(&text).unwrap_err();
+        let refusal = read(&text).unwrap_err().to_string();
         assert!(refusal.contains(expected), "{text:?}: {refusal}");
     }
 }

@@ -34,14 +34,24 @@ pub(crate) struct ResealArguments {
     to: PathBuf,
 }
 
+/// A difference between two configurations that one run of `reseal` can't bridge.
+#[derive(Debug, thiserror::Error)]
+enum IncompatibleConfigs {
+    #[error("the two configurations have different data directories: {} and {}", from.display(), to.display())]
+    DataDirectory { from: PathBuf, to: PathBuf },
+    #[error("the configurations name two HSMs: reseal to a passphrase, then to the new HSM")]
+    Hsm,
+    #[error("the configurations name two Vaults: reseal to a passphrase, then to the new Vault")]
+    Vault,
+}
+
 /// Re-encrypts the signer's files under the new key. After a crash, each file decrypts with one of
 /// the two keys, and rerunning the command resumes.
 pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     let to = Config::read(&arguments.to)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
-    check_compatible(&from, &to)
-        .map_err(|difference| format!("the two configurations {difference}"))?;
+    check_compatible(&from, &to)?;
     // Hold the journal lock throughout, so that no running signer can write files under the old
     // key.
     let _lock = SigningHistory::open(&from.data.join("journal"))?;
@@ -58,23 +68,22 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
 
 /// Checks that one process can use both configurations: the same data directory, and at most one
 /// HSM and one Vault.
-fn check_compatible(from: &Config, to: &Config) -> Result<(), String> {
+fn check_compatible(from: &Config, to: &Config) -> Result<(), IncompatibleConfigs> {
     if from.data != to.data {
-        return Err(format!(
-            "have different data directories: {} and {}",
-            from.data.display(),
-            to.data.display()
-        ));
+        return Err(IncompatibleConfigs::DataDirectory {
+            from: from.data.clone(),
+            to: to.data.clone(),
+        });
     }
     if let (Some(old), Some(new)) = (&from.hsm, &to.hsm)
         && (old.module != new.module || old.label != new.label)
     {
-        return Err("name two tokens: change to a passphrase first, then to the other token".into());
+        return Err(IncompatibleConfigs::Hsm);
     }
     if let (Some(old), Some(new)) = (&from.vault, &to.vault)
         && old.address != new.address
     {
-        return Err("name two Vaults: change to a passphrase first, then to the other Vault".into());
+        return Err(IncompatibleConfigs::Vault);
     }
     Ok(())
 }
@@ -98,15 +107,15 @@ pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure
 /// is unsealed.
 pub(crate) fn unlock(config: &Config, stores: &KeyStores) -> Result<(Identity, Sealer), Failure> {
     let source = stores.source(&config.sealing)?;
-    let mut reported = String::new();
+    let mut reported = None;
     loop {
         let problem = match Identity::open_under(&config.data, &source) {
             Err(IdentityError::Seal(error)) if error.is_unavailable() => error.to_string(),
             opened => return Ok(opened?),
         };
-        if problem != reported {
+        if reported.as_ref() != Some(&problem) {
             tracing::warn!("waiting for the key that encrypts this signer's files: {problem}");
-            reported = problem;
+            reported = Some(problem);
         }
         thread::sleep(RETRY_INTERVAL);
     }

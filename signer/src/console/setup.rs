@@ -108,13 +108,13 @@ pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
     Ok(LogCopy::create(&data.join("log.jsonl"))?)
 }
 
-fn port_of(address: &str) -> Result<u16, String> {
+fn port_of(address: &str) -> Result<u16, Failure> {
     let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     let port = parts.and_then(|(_, port)| port.parse().ok());
-    port.ok_or_else(|| format!("{address} is not an address: use HOST:PORT"))
+    port.ok_or_else(|| format!("{address} is not an address: use HOST:PORT").into())
 }
 
-fn host_name() -> Result<String, String> {
+fn host_name() -> Result<String, Failure> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname")
         .map_err(|error| format!("can't read this host's name ({error}): add --address"))?;
     Ok(name.trim_end().to_owned())

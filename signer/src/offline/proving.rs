@@ -12,8 +12,12 @@ use strongroom_domain::{Bytes, KeyId, LogId, approval_message};
 use crate::Failure;
 
 /// The error for any text that isn't such a message.
-const NOT_A_MESSAGE: &str = "this is not the message of a proof of possession: use the unchanged file \
-                               from `strongroom key proof export`";
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this is not the message of a proof of possession: use the unchanged file from \
+     `strongroom key proof export`"
+)]
+struct NotAProofMessage;
 
 /// A validated proof-of-possession message for a multisig key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,15 +40,15 @@ impl FromStr for ProofOfPossessionMessage {
         let key = field(text, "Key:")?;
         let epoch = field(text, "Shares:")?;
         let public =
-            hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NOT_A_MESSAGE)?;
+            hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NotAProofMessage)?;
         let message =
             approval_message::proof_of_possession(log, key, epoch, &Bytes(public.clone()));
         // An editor may have changed the trailing newline.
         if message.trim_end() != text.trim_end() {
-            return Err(NOT_A_MESSAGE.into());
+            return Err(NotAProofMessage.into());
         }
         let descriptor =
-            String::from_utf8(public).map_err(|_| NOT_A_MESSAGE)?.parse().map_err(|error| {
+            String::from_utf8(public).map_err(|_| NotAProofMessage)?.parse().map_err(|error| {
                 format!("the public key in the message is not a descriptor: {error}")
             })?;
         Ok(Self { key, epoch, descriptor, message })
@@ -52,7 +56,7 @@ impl FromStr for ProofOfPossessionMessage {
 }
 
 /// Parses the value on the first line that starts with `name`.
-fn field<T: FromStr>(text: &str, name: &str) -> Result<T, &'static str> {
+fn field<T: FromStr>(text: &str, name: &str) -> Result<T, NotAProofMessage> {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
-    line.and_then(|line| line.trim().parse().ok()).ok_or(NOT_A_MESSAGE)
+    line.and_then(|line| line.trim().parse().ok()).ok_or(NotAProofMessage)
 }

@@ -3,7 +3,7 @@
 
 use rand::Rng as _;
 use strongroom_domain::{
-    AccountId, Amount, Command, Date, PaymentRequest, TransferId,
+    AccountId, Amount, Command, Date, ErrorCode, PaymentRequest, TransferId,
     approval_message::{self, Vote},
     decide,
     labels::LabelTarget,
@@ -42,21 +42,43 @@ fn with_derived_ids(mut command: Command, today: Date) -> Command {
     command
 }
 
+/// Why a command would get no approval message.
+#[derive(Clone, Copy)]
+enum NoPreview {
+    NotARequest,
+    Refused(ErrorCode),
+    TooLong,
+    DeniedByPolicy,
+}
+
+impl NoPreview {
+    /// Returns the name under which the report counts this outcome.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::NotARequest => "no request",
+            Self::Refused(code) => code.id(),
+            Self::TooLong => "too long",
+            Self::DeniedByPolicy => "refused by the policy",
+        }
+    }
+}
+
 impl Heist {
-    /// Returns the message that a request would get, or else the error code. Writes nothing.
-    fn preview(&self, command: &Command) -> Result<String, &'static str> {
+    /// Returns the message that a request would get. Writes nothing.
+    fn preview(&self, command: &Command) -> Result<String, NoPreview> {
         let (Command::RequestTransfer { proposal, .. } | Command::Propose { proposal, .. }) =
             command
         else {
-            return Err("no request");
+            return Err(NoPreview::NotARequest);
         };
         let log = self.log();
         let events = decide(&log.state, command.clone(), self.date())
-            .map_err(|refusal| refusal.code.id())?;
-        let next = log.followed_by(command.clone(), events, self.date()).ok_or("too long")?;
+            .map_err(|refusal| NoPreview::Refused(refusal.code))?;
+        let next =
+            log.followed_by(command.clone(), events, self.date()).ok_or(NoPreview::TooLong)?;
         let state = &next.state;
-        let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;
-        let votes = state.proposals[proposal].votes().ok_or("refused by the policy")?;
+        let context = proposal_context(state, *proposal).map_err(|_| NoPreview::DeniedByPolicy)?;
+        let votes = state.proposals[proposal].votes().ok_or(NoPreview::DeniedByPolicy)?;
         Ok(approval_message::approval(state, &context, votes, Vote::Approve, self.cast.users[0].id))
     }
 
@@ -76,7 +98,7 @@ impl Heist {
                 .or_else(|| template.inject(&self.past.seen.messages, &mut self.random));
             let Some(variant) = variant else { continue };
             let variant = with_derived_ids(variant, Date::from_timestamp(self.past.now));
-            match self.preview(&variant) {
+            match self.preview(&variant).map_err(NoPreview::name) {
                 Ok(message) => {
                     chosen = Some(variant);
                     if Page::read(&message).is_some_and(|page| page.terms() == expected.terms()) {

@@ -11,7 +11,8 @@
 //! form is frozen like that of events.
 
 use crate::{
-    Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId, approval_message,
+    Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId,
+    approval_message,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed},
 };
@@ -264,13 +265,14 @@ pub enum SignerResponse {
     /// The signer is temporarily unable to serve the request, for example because its HSM is
     /// missing or a file can't be written. It has signed nothing.
     Unavailable {
-        /// A human-readable explanation.
+        /// A diagnostic for operators, which must not be stored in the log.
         reason: String,
     },
     /// The signer's own data is corrupt, or the protocol aborted. The request must not be retried.
     Corrupt {
-        /// A human-readable explanation.
-        reason: String,
+        /// The check that failed.
+        #[serde(with = "crate::reason::wire")]
+        reason: Reason,
         /// The signer that provably misbehaved, if the protocol supports identifiable abort.
         culprit: Option<SignerId>,
     },

@@ -10,7 +10,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Bytes, ErrorCode, KeyId, Network, Refusal, SignerId, Timestamp, TransferId,
-    audit::SignableAttempt, key::ActiveKey, transfer::ReturnPurpose,
+    audit::SignableAttempt, key::ActiveKey, reasons, transfer::ReturnPurpose,
 };
 
 /// An approved attempt whose transaction does exactly what was approved. Obtain it only from
@@ -59,7 +59,7 @@ pub fn check(
 ) -> Result<CheckedAttempt, Refusal> {
     let attempt = authorized.attempt();
     if !attempt.signers.contains(&me) {
-        return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
+        return Err(Refusal::new(ErrorCode::SignerNotInSet, reasons::signer_not_in_attempt()));
     }
     let chains::CheckedTx { sign, conflict_set } =
         chains::check(&TransferContext::from(authorized), now)?;

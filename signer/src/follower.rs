@@ -15,11 +15,12 @@ use std::{fs::File, io::BufReader, path::Path};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::{InvalidEntry, LogVerifier, accept};
 use strongroom_domain::{
-    ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, SignerId, State,
-    Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
+    ErrorCode, Event, Head, Position, Reason, RecordedEntry, RecordedEvent, Refusal, SignerId,
+    State, Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{VerifiedState, Violation},
     governance::{GovernanceEvent, LogRolledBack, UserChange},
     protocol::{LogEntry, SignedHead},
+    reasons,
     transfer::TransferEvent,
 };
 use strongroom_eventlog::{
@@ -64,7 +65,7 @@ pub enum FollowError {
     Snapshot(Position),
     /// The follower has halted, for example because an entry violated a rule or a write failed.
     #[error("this signer has stopped following the log: {0}. Restart it to resume from disk")]
-    Halted(String),
+    Halted(Reason),
 }
 
 /// What the signer's journal records about the log. The log copy is checked against it at startup.
@@ -102,7 +103,7 @@ pub struct Follower {
     pinned: TrustAnchor,
     unwritten_bytes: usize,
     /// Why the follower halted, if it has.
-    halted: Option<String>,
+    halted: Option<Reason>,
 }
 
 impl Follower {
@@ -164,22 +165,20 @@ impl Follower {
             }
             if entry.position > snapshot_head.position {
                 if copy_at_snapshot != snapshot_head {
-                    return Err(FollowError::Snapshot(snapshot_head.position).to_string());
+                    return Err(FollowError::Snapshot(snapshot_head.position).into());
                 }
-                let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
-                check_genesis(&recorded, &pinned).map_err(|refusal| refusal.to_string())?;
-                check_rollback(&recorded, rolled_back.as_ref())
-                    .map_err(|refusal| refusal.to_string())?;
+                let recorded = read(entry, payload, leaf)?;
+                check_genesis(&recorded, &pinned)?;
+                check_rollback(&recorded, rolled_back.as_ref())?;
                 // Addresses and transactions up to the acknowledged entry were checked before the
                 // restart.
                 let is_new = entry.position > acknowledged.position;
                 let trust = if is_new { Trust::Nothing } else { Trust::Content };
-                let applied = replayed.apply(&recorded, trust, pinned.signer, now);
-                applied.map_err(|violation| violation.to_string())?;
+                replayed.apply(&recorded, trust, pinned.signer, now)?;
             }
             // The copy must still contain the entries that this signer cosigned.
             match cosigned {
-                Some(tree) if tree.size == roots.head().size => check_cosigned(tree, &roots),
+                Some(tree) if tree.size == roots.head().size => Ok(check_cosigned(tree, &roots)?),
                 Some(_) | None => Ok(()),
             }
         });
@@ -305,14 +304,11 @@ impl Follower {
         payload: &[u8],
         now: Timestamp,
     ) -> Result<RecordedEntry, FollowError> {
-        let parsed = EntryRef::parse(entry).map_err(|error| fork(error.to_string()))?;
+        let parsed = EntryRef::parse(entry).map_err(fork)?;
         let leaf = strongroom_eventlog::leaf_hash(entry);
         let recorded = read(&parsed, payload, leaf)?;
         if recorded.time > now.plus_seconds(SKEW_S) {
-            let reason = format!(
-                "entry {} is dated {}, but now it is {now}",
-                parsed.position, recorded.time
-            );
+            let reason = reasons::signer_entry_in_future(parsed.position, recorded.time, now);
             return Err(Refusal::new(ErrorCode::SignerClock, reason).into());
         }
         check_genesis(&recorded, &self.pinned)?;
@@ -320,8 +316,8 @@ impl Follower {
         // Must come last, because it stages the entry in the copy.
         match self.copy.verify(entry, payload) {
             Ok(_) => Ok(recorded),
-            Err(LogCopyError::Chain(error)) => Err(fork(error.to_string()).into()),
-            Err(error) => Err(self.halt(error.to_string())),
+            Err(LogCopyError::Chain(error)) => Err(fork(error).into()),
+            Err(error) => Err(self.halt(reasons::signer_log_copy_failed().with_diagnostic(error))),
         }
     }
 
@@ -334,7 +330,7 @@ impl Follower {
     ) -> Result<(), FollowError> {
         let applied = self.replayed.apply(recorded, Trust::Nothing, self.pinned.signer, arrived_at);
         if let Err(violation) = applied {
-            return Err(self.halt(violation.to_string()));
+            return Err(self.halt(violation_reason(violation)));
         }
         self.roots.push(recorded.head.leaf);
         if recorded.events.iter().any(|(_, event)| changes_witnesses(event)) {
@@ -436,7 +432,7 @@ impl Follower {
                 self.unwritten_bytes = 0;
                 Ok(head)
             }
-            Err(error) => Err(self.halt(error.to_string())),
+            Err(error) => Err(self.halt(reasons::signer_log_copy_failed().with_diagnostic(error))),
         }
     }
 
@@ -447,9 +443,9 @@ impl Follower {
 
     /// Halts the follower until the next restart. Call it when the in-memory state can't be
     /// trusted.
-    pub fn stop(&mut self, reason: &str) {
+    pub fn stop(&mut self, reason: Reason) {
         if self.halted.is_none() {
-            self.halt(reason.to_owned());
+            self.halt(reason);
         }
     }
 
@@ -457,8 +453,8 @@ impl Follower {
         self.halted.clone().map_or(Ok(()), |reason| Err(FollowError::Halted(reason)))
     }
 
-    fn halt(&mut self, reason: String) -> FollowError {
-        tracing::error!(reason, "this signer has stopped following the log");
+    fn halt(&mut self, reason: Reason) -> FollowError {
+        tracing::error!(%reason, "this signer has stopped following the log");
         self.halted = Some(reason.clone());
         FollowError::Halted(reason)
     }
@@ -563,8 +559,20 @@ fn changes_witnesses(event: &Event) -> bool {
     }
 }
 
-fn fork(reason: String) -> Refusal {
-    Refusal::new(ErrorCode::SignerLogFork, reason)
+fn fork(error: impl std::fmt::Display) -> Refusal {
+    Refusal::new(ErrorCode::SignerLogFork, reasons::signer_entry_not_next().with_diagnostic(error))
+}
+
+fn violation_reason(violation: Violation) -> Reason {
+    match violation {
+        Violation::Unlawful { position, refusal } => {
+            reasons::signer_entry_breaks_rule(position, refusal.code, refusal.reason)
+        }
+        Violation::Corrupt { position, error } => {
+            reasons::signer_entry_inconsistent(position).with_diagnostic(error)
+        }
+        Violation::Order { .. } => reasons::signer_entry_not_next().with_diagnostic(violation),
+    }
 }
 
 /// Decodes an entry. If decoding fails although the payload's hash is correct, a newer server
@@ -594,18 +602,16 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
     );
     let code =
         if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };
-    Refusal::new(code, error.to_string())
+    let reason = reasons::signer_entry_unreadable(error.position).with_diagnostic(&error.reason);
+    Refusal::new(code, reason)
 }
 
 /// Fails if the current root differs from that of `tree`, which this signer cosigned at the same
 /// size.
-fn check_cosigned(tree: TreeHead, roots: &Roots) -> Result<(), String> {
+fn check_cosigned(tree: TreeHead, roots: &Roots) -> Result<(), Reason> {
     let root = roots.head().root;
     if root == tree.root {
         return Ok(());
     }
-    Err(format!(
-        "this log is a fork: the root of {} entries is {root}, but this signer cosigned {}",
-        tree.size, tree.root
-    ))
+    Err(reasons::signer_log_forked(tree.size, tree.root, root))
 }

@@ -7,6 +7,7 @@
 use strongroom_domain::{
     Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
     governance::{Enrollment, GovernanceEvent, LogRolledBack, SignerChange},
+    reasons,
 };
 
 /// The values that a signer trusts independently of the log, and checks the log against.
@@ -29,12 +30,11 @@ pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> R
         return check_enrollment(recorded, pinned);
     }
     if recorded.head.leaf != pinned.genesis {
-        let reason =
-            format!("entry 1 has leaf {}, but {} is pinned", recorded.head.leaf, pinned.genesis);
+        let reason = reasons::signer_genesis_mismatch(recorded.head.leaf, pinned.genesis);
         return Err(Refusal::new(ErrorCode::SignerGenesis, reason));
     }
     let Command::Initialize(initialized) = &recorded.command else {
-        return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a genesis entry"));
+        return Err(Refusal::new(ErrorCode::SignerGenesis, reasons::signer_genesis_missing()));
     };
     match initialized.governance.signers.iter().find(|signer| signer.id == pinned.signer) {
         Some(enrollment) => check_own_keys(enrollment, pinned),
@@ -62,11 +62,7 @@ fn check_own_keys(enrollment: &Enrollment, pinned: &TrustAnchor) -> Result<(), R
     if enrollment.identity_key.as_slice() == pinned.identity_key && cosigns {
         return Ok(());
     }
-    let reason = format!(
-        "the governance configuration lists signer {} with other keys than it has",
-        pinned.signer
-    );
-    Err(Refusal::new(ErrorCode::SignerGenesis, reason))
+    Err(Refusal::new(ErrorCode::SignerGenesis, reasons::signer_enrolled_with_other_keys()))
 }
 
 /// Checks that the first entry after the rollback point is the rollback that this signer's operator
@@ -83,9 +79,6 @@ pub(crate) fn check_rollback(
     {
         return Ok(());
     }
-    let reason = format!(
-        "entry {} must be the rollback that this signer's operator accepted",
-        recorded.head.position
-    );
+    let reason = reasons::signer_expects_rollback(recorded.head.position);
     Err(Refusal::new(ErrorCode::LogRollback, reason))
 }

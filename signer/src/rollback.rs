@@ -107,9 +107,8 @@ fn check_certificate(
     let mut content = CopyContent::default();
     let mut first = None;
     LogCopy::open(copy, acknowledged, |entry, leaf, payload| {
-        let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
-        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())
-            .map_err(|violation| violation.to_string())?;
+        let recorded = read(entry, payload, leaf)?;
+        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())?;
         first.get_or_insert(recorded.head.leaf);
         if recorded.head == rollback.from {
             content.governance = audited.state().governance.in_force().ok().cloned();

@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use strongroom_domain::{ErrorCode, Refusal, Timestamp};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp, policy::TimeSpan, reasons};
 use strongroom_eventlog::{Cosigner, KeyName};
 
 use crate::follower::SKEW_S;
@@ -57,10 +57,7 @@ impl WitnessProgress {
         if cosigned >= needed {
             return Ok(());
         }
-        let reason = format!(
-            "{needed} witnesses must have cosigned entry {position}, but this signer knows of \
-             {cosigned}"
-        );
+        let reason = reasons::signer_lacks_cosignatures(position, needed, cosigned);
         Err(Refusal::new(ErrorCode::SignerNotWitnessed, reason))
     }
 
@@ -80,10 +77,8 @@ impl WitnessProgress {
         if cosigned >= needed {
             return Ok(());
         }
-        let reason = format!(
-            "{needed} witnesses must have cosigned entry {position} in the last {max_age_s} s by \
-             this signer's clock, but only {cosigned} have: a newer checkpoint is needed"
-        );
+        let max_age = TimeSpan(max_age_s);
+        let reason = reasons::signer_lacks_recent_cosignatures(position, needed, cosigned, max_age);
         Err(Refusal::new(ErrorCode::SignerCheckpointStale, reason))
     }
 

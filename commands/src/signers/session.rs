@@ -47,9 +47,8 @@ pub(crate) fn describe_failure(signer: SignerId, response: SessionFailure) -> St
     let reason = match response {
         Err(error) => return error.to_string(),
         Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),
-        Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => {
-            reason
-        }
+        Ok(SignerResponse::Unavailable { reason }) => reason,
+        Ok(SignerResponse::Corrupt { reason, .. }) => reason.to_string(),
         Ok(_) => "it sent a response that doesn't fit the request".to_owned(),
     };
     format!("signer {signer}: {reason}")

@@ -48,7 +48,7 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
         SignerResponse::Refused(refusal) => SignerFailure::Refused(refusal),
         SignerResponse::Unavailable { reason } => SignerFailure::Unavailable(reason),
         SignerResponse::Corrupt { reason, culprit: culprit @ Some(_) } => {
-            SignerFailure::Cheated { reason, culprit }
+            SignerFailure::Cheated { reason: reason.into(), culprit }
         }
         // Its own disk or HSM is corrupt. The other signers can still use the key.
         SignerResponse::Corrupt { reason, culprit: None } => {

@@ -21,6 +21,7 @@ mod param;
 mod render;
 #[cfg(test)]
 mod tests;
+pub(crate) mod wire;
 
 pub use param::{AssetAmount, FiatAmount, IntoReasonParam, ReasonParam};
 pub use render::ReasonRenderer;

@@ -85,7 +85,8 @@ events! {
         /// The build that the signer ran during the session.
         pub running: SignerBuild,
         /// The requests that the signer derived from the log, as if the server had sent them, each
-        /// with its response.
+        /// with its response in the [form for the log](SignerResponse::for_log).
+        #[serde(deserialize_with = "offline_session::responses_for_log")]
         pub responses: Vec<(SignerRequest, SignerResponse)>,
         /// The identity key's Ed25519 signature over [`crate::approval_message::offline_session`].
         pub signature: Bytes,

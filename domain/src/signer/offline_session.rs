@@ -5,7 +5,11 @@
 //! matches its requests against those responses.
 
 use super::OfflineSessionCompleted;
-use crate::protocol::{SignerRequest, SignerResponse};
+use crate::{
+    Refusal,
+    protocol::{SignerRequest, SignerResponse},
+};
+use serde::{Deserialize, Deserializer};
 
 /// The number of custodians required to unlock an air-gapped signer. One would give no dual
 /// control, and requiring three would make lockouts more frequent.
@@ -22,6 +26,29 @@ impl OfflineSessionCompleted {
     }
 }
 
+impl SignerResponse {
+    /// Returns the response as an air-gapped signer signs it and the log stores it: without
+    /// diagnostics, and with a reason that [fits in the log](crate::Reason::fits_in_log).
+    #[must_use]
+    pub fn for_log(mut self) -> Self {
+        if let Self::Refused(Refusal { reason, .. }) | Self::Corrupt { reason, .. } = &mut self {
+            *reason = reason.clone().truncated_for_log();
+            reason.clear_diagnostics();
+        }
+        self
+    }
+}
+
+/// Applies [`SignerResponse::for_log`] while parsing. A session that was signed in another form then
+/// fails its signature check, and an entry in another form is not canonical. Otherwise a compromised
+/// server could add a diagnostic to an event unnoticed, because comparisons ignore diagnostics.
+pub(super) fn responses_for_log<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<(SignerRequest, SignerResponse)>, D::Error> {
+    let responses = Vec::<(SignerRequest, SignerResponse)>::deserialize(deserializer)?;
+    Ok(responses.into_iter().map(|(request, response)| (request, response.for_log())).collect())
+}
+
 /// Returns whether two requests are equivalent. Protocol steps are compared only by purpose and
 /// round: the server's session id and relayed broadcasts don't affect the rounds in which an
 /// air-gapped signer participates.
@@ -32,5 +59,30 @@ fn is_same(recorded: &SignerRequest, request: &SignerRequest) -> bool {
             SignerRequest::Step { work: now, round: later, .. },
         ) => before == now && earlier == later,
         (recorded, request) => recorded == request,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ErrorCode, reasons};
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn diagnostics_reach_the_server_but_not_the_log() {
+        let cause = reasons::transaction_invalid().with_diagnostic("trailing bytes");
+        let reason = reasons::signed_transaction_invalid(1, cause);
+        for response in [
+            SignerResponse::Refused(Refusal::new(ErrorCode::SignerIntentMismatch, reason.clone())),
+            SignerResponse::Corrupt { reason, culprit: None },
+        ] {
+            let received: SignerResponse = from_value(json!(response)).unwrap();
+            assert!(json!(received).to_string().contains("trailing bytes"));
+
+            let parsed = responses_for_log(json!([[SignerRequest::Status, response]])).unwrap();
+            let signed = json!([[SignerRequest::Status, response.for_log()]]);
+            assert_eq!(json!(parsed), signed);
+            assert!(!signed.to_string().contains("trailing bytes"));
+        }
     }
 }

@@ -8,7 +8,7 @@
 use std::io::{self, BufRead, Read as _};
 
 use strongroom_domain::{
-    ErrorCode, Position, Refusal,
+    ErrorCode, Position, Reason, Refusal,
     protocol::{LogEntry, SignerRequest, SignerResponse},
 };
 use strongroom_eventlog::EntryRef;
@@ -38,9 +38,12 @@ pub enum MediumError {
     /// The signer rejected entries, or a checkpoint that shows a fork of the log.
     #[error("after entry {verified}: {refusal}")]
     Refused { verified: u64, refusal: Refusal },
-    /// The signer can't continue, because it is unavailable or has detected corruption.
+    /// The signer has detected corruption after entry `verified`, and can't continue.
     #[error("after entry {verified}: {reason}")]
-    Stopped { verified: u64, reason: String },
+    Stopped { verified: u64, reason: Reason },
+    /// The signer couldn't write to its disk after entry `verified`.
+    #[error("after entry {verified}: {diagnostic}")]
+    Unavailable { verified: u64, diagnostic: String },
 }
 
 /// The result of reading a medium.
@@ -128,9 +131,10 @@ fn accept(signer: &Signer, request: SignerRequest) -> Result<(), MediumError> {
     if let SignerResponse::Refused(refusal) = response {
         return Err(MediumError::Refused { verified, refusal });
     }
-    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } =
-        response
-    {
+    if let SignerResponse::Unavailable { reason: diagnostic } = response {
+        return Err(MediumError::Unavailable { verified, diagnostic });
+    }
+    if let SignerResponse::Corrupt { reason, .. } = response {
         return Err(MediumError::Stopped { verified, reason });
     }
     Ok(())

@@ -22,11 +22,12 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Address, ErrorCode, Event, Network, ProposalId, RecordedEvent, Refusal, SignerId, State,
-    Stream, Timestamp, TransferId, as_list,
+    Address, ErrorCode, Event, Network, ProposalId, Reason, RecordedEvent, Refusal, SignerId,
+    State, Stream, Timestamp, TransferId, as_list,
     governance::{GovernanceEvent, PolicyChanged, SignerChange},
     policy::MAX_WAIT_S,
     proposal::{Proposal, ProposalEvent, Subject},
+    reasons,
     transfer::{Requested, Transfer, TransferEvent},
     usage::{self, LateRequests, SeenAt},
 };
@@ -382,11 +383,11 @@ impl Arrivals {
     ) -> Result<(), Refusal> {
         let approved = self.waits.get(&WaitStart::Transfer(transfer));
         if let Some(wait) = approved {
-            check_delay_elapsed("its approval", wait, delay_s, now)?;
+            check_delay_elapsed(reasons::signer_saw_approval_late, wait, delay_s, now)?;
         }
         let mut policies = self.policies.iter();
         policies.try_for_each(|(wait, delay_s)| {
-            check_delay_elapsed("the policy in force", wait, *delay_s, now)
+            check_delay_elapsed(reasons::signer_saw_policy_late, wait, *delay_s, now)
         })
     }
 
@@ -403,13 +404,13 @@ impl Arrivals {
         };
         let mut late = self.listed.values().filter(|(_, new)| new.iter().any(is_new));
         late.try_for_each(|(wait, _)| {
-            check_delay_elapsed("the destination", wait, cooling_off_s, now)
+            check_delay_elapsed(reasons::signer_saw_destination_late, wait, cooling_off_s, now)
         })
     }
 }
 
 fn check_delay_elapsed(
-    what: &str,
+    reason: fn(Timestamp) -> Reason,
     wait: &WaitingTime,
     delay_s: u64,
     now: Timestamp,
@@ -418,8 +419,7 @@ fn check_delay_elapsed(
     if now >= ends_at {
         return Ok(());
     }
-    let reason = format!("this signer received {what} late, so the waiting time ends at {ends_at}");
-    Err(Refusal::new(ErrorCode::TimeLock, reason))
+    Err(Refusal::new(ErrorCode::TimeLock, reason(ends_at)))
 }
 
 /// Returns the delay in seconds of a proposed policy change, or 0 for other proposals.

@@ -27,7 +27,7 @@ use strongroom_signer::{
         screen::Screen,
         seed::{self, SeedSource},
     },
-    handlers::{SessionAttendees, Signer, SignerParts},
+    handlers::{OfflineSessionError, SessionAttendees, Signer, SignerParts},
     identity::{Enrollment, Identity},
 };
 use strongroom_transport::{
@@ -193,7 +193,12 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
         // Check again: the medium may have been plugged in since, and a USB stick can also be a
         // network adapter.
         require_no_network()?;
-        Ok(signer.run_offline_session(SessionAttendees { custodians, seal }, screen)?)
+        match signer.run_offline_session(SessionAttendees { custodians, seal }, screen) {
+            Err(OfflineSessionError::Refused(refusal)) => {
+                Err(signer.render_refusal(&refusal).into())
+            }
+            result => Ok(result?),
+        }
     });
     // Close the signer even after an error, because the entries verified so far remain valid.
     let closed = signer.close();
@@ -275,6 +280,7 @@ fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> R
     ))?;
     screen.print_line("Compare both with somebody who runs a witness: call them now.")?;
     if let Some(refusal) = read.refused {
+        let refusal = signer.render_refusal(&refusal);
         screen.print_line(&format!("The last checkpoint doesn't count: {refusal}"))?;
     }
     screen.print_line("\nWhat has changed:")?;

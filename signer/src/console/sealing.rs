@@ -37,7 +37,10 @@ pub(crate) struct ResealArguments {
 /// A difference between two configurations that one run of `reseal` can't bridge.
 #[derive(Debug, thiserror::Error)]
 enum IncompatibleConfigs {
-    #[error("the two configurations have different data directories: {} and {}", from.display(), to.display())]
+    #[error(
+        "the two configurations have different data directories: {} and {}",
+        from.display(), to.display()
+    )]
     DataDirectory { from: PathBuf, to: PathBuf },
     #[error("the configurations name two HSMs: reseal to a passphrase, then to the new HSM")]
     Hsm,

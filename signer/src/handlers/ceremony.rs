@@ -9,6 +9,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, SignerId, approval_message,
     key::{Ceremony, Confirmed, Key},
     protocol::SignerResponse,
+    reasons,
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
@@ -30,7 +31,10 @@ impl Signer {
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;
         let Key::Ceremony(ceremony) = logged else {
-            return refuse(ErrorCode::SignerKey, format!("the key is {}", logged.name()));
+            return refuse(
+                ErrorCode::SignerKey,
+                reasons::signer_key_wrong_state(key, logged.name()),
+            );
         };
         strongroom_domain::check_trusted(state, &ceremony.plan.participants)?;
         let position = position(follower.evidence(), key);
@@ -62,10 +66,11 @@ impl Signer {
         let follower = self.follower();
         let governance = follower.audited()?.state().governance.in_force()?;
         let Some(enrolled) = governance.signers.get(&signer) else {
-            let reason = format!("signer {signer} is not in the governance configuration");
-            return refuse(ErrorCode::SignerState, reason);
+            return refuse(ErrorCode::SignerState, reasons::signer_peer_unknown(signer));
         };
-        SealingPublic::from_bytes(enrolled.sealing_key.as_slice())
-            .map_err(|error| SignerRequestError::Corrupt(error.to_string(), Some(signer)))
+        SealingPublic::from_bytes(enrolled.sealing_key.as_slice()).map_err(|error| {
+            let reason = reasons::signer_peer_key_invalid(signer).with_diagnostic(error);
+            SignerRequestError::Corrupt(reason, Some(signer))
+        })
     }
 }

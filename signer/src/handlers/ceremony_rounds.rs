@@ -16,6 +16,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, Refusal, SignerId,
     key::Protocol,
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
+    reasons,
 };
 use strongroom_secrets::{Secret, sync_directory};
 
@@ -206,11 +207,7 @@ impl Signer {
             return Ok(CeremonyProgress::Share(share));
         }
         if index != Some(ceremony.sent.len()) {
-            return refuse(
-                ErrorCode::SignerProtocol,
-                "this signer has no state for that round: retry the ceremony if the signer was \
-                restarted",
-            );
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_state_missing(round));
         }
         self.require_encryption()?;
         if let Some(share) = ceremony.unstored.clone() {
@@ -221,14 +218,10 @@ impl Signer {
                 self.finish_previous_round(task, &mut ceremony, previous, round, encrypted)?
             }
             None if round > 1 => {
-                return refuse(ErrorCode::SignerProtocol, "this ceremony has failed: retry it");
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_already_failed());
             }
             None if task.has_begun(self.id) => {
-                return refuse(
-                    ErrorCode::SignerProtocol,
-                    "this signer was restarted after it published its first round: retry the \
-                     ceremony",
-                );
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_interrupted());
             }
             None => {
                 let (first, output) = start()?;
@@ -249,7 +242,7 @@ impl Signer {
                 })))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
-            RoundOutcome::PartialSignatures(_) => Err(corrupt("a ceremony ended with signatures")),
+            RoundOutcome::PartialSignatures(_) => Err(corrupt(reasons::mpc_outcome_unexpected())),
         }
     }
 
@@ -330,8 +323,7 @@ impl Signer {
             task.broadcasts(round)
         };
         let Some(broadcasts) = broadcasts else {
-            let reason = format!("round {round} is not complete in the log");
-            return refuse(ErrorCode::SignerLogBehind, reason);
+            return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(round));
         };
         let session = task.session(round);
         let context = SessionContext { session: &session, ..task.context() };
@@ -339,7 +331,7 @@ impl Signer {
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
-            Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),
+            Err(error) => refuse(ErrorCode::SignerProtocol, error.reason()),
         }
     }
 }
@@ -348,8 +340,7 @@ impl Signer {
 pub(super) fn threshold_protocol(
     protocol: Protocol,
 ) -> Result<&'static dyn ThresholdProtocol, Refusal> {
-    let reason =
-        || format!("this signer doesn't support the threshold protocol {}", protocol.name());
+    let reason = || reasons::signer_protocol_unsupported(protocol.name());
     threshold::protocol(protocol).ok_or_else(|| Refusal::new(ErrorCode::SignerProtocol, reason()))
 }
 
@@ -384,7 +375,7 @@ pub(super) fn ceremony_error(
     error: &RoundError,
     context: &SessionContext<'_>,
 ) -> SignerRequestError {
-    let refused = |code| SignerRequestError::Refused(Refusal::new(code, error.to_string()));
+    let refused = |code| SignerRequestError::Refused(Refusal::new(code, error.reason()));
     match error {
         RoundError::WrongSenders => refused(ErrorCode::SignerProtocol),
         RoundError::Invalid(_) => refused(ErrorCode::CeremonyPlan),
@@ -394,7 +385,7 @@ pub(super) fn ceremony_error(
         | RoundError::Failed(_)
         | RoundError::Corrupt(_) => {
             let culprit = error.culprit().and_then(|number| context.signer(number));
-            SignerRequestError::Corrupt(error.to_string(), culprit)
+            SignerRequestError::Corrupt(error.reason(), culprit)
         }
     }
 }

@@ -10,6 +10,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, LogId, Refusal, approval_message,
     key::{ActiveKey, EpochConfirmed, ShareChange},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
+    reasons,
 };
 
 use super::{
@@ -129,7 +130,7 @@ impl Signer {
         if active.epochs_asked < epoch {
             return refuse(
                 ErrorCode::SignerLogBehind,
-                "this signer's log doesn't contain that change",
+                reasons::signer_log_lacks_share_change(epoch),
             );
         }
         let change = active.change_in_progress(epoch).map_err(key_refusal)?;
@@ -141,9 +142,7 @@ impl Signer {
             Some(participant) => {
                 Ok(OwnChange { log, active: active.clone(), change: change.clone(), participant })
             }
-            None => {
-                refuse(ErrorCode::SignerNotInSet, "this signer is not a participant of that change")
-            }
+            None => refuse(ErrorCode::SignerNotInSet, reasons::signer_not_change_participant()),
         }
     }
 

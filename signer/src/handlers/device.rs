@@ -9,6 +9,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, Refusal,
     key::{ActiveKey, KeyScheme, Protocol},
     protocol::SignerResponse,
+    reasons,
 };
 use strongroom_keystore::pkcs11::{HsmError, HsmKey, KeyKind, TimedHsm, possession_digest};
 use strongroom_vault::{Vault, VaultError};
@@ -36,16 +37,16 @@ impl Signer {
         let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::for_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
         if protocol.scheme() != KeyScheme::SingleKey {
-            let reason = format!("{} keys are generated in rounds", protocol.name());
+            let reason = reasons::signer_request_wrong_protocol(protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
         let Some(creator) = ceremony.plan.participants.first() else {
-            return refuse(ErrorCode::SignerProtocol, "the ceremony has no participants");
+            return refuse(ErrorCode::SignerProtocol, reasons::signer_ceremony_empty());
         };
         let is_creator = *creator == self.id;
         let created = ceremony.confirmed.get(creator).map(|confirmed| &confirmed.public_key);
         if !is_creator && created.is_none() {
-            let reason = format!("signer {creator} must create the key and confirm it first");
+            let reason = reasons::signer_awaits_key_creator(*creator);
             return refuse(ErrorCode::SignerLogBehind, reason);
         }
         let public_key = match KeyKind::for_protocol(protocol) {
@@ -126,8 +127,10 @@ impl Signer {
         let key = active.plan.key;
         if active.plan.protocol != Protocol::VaultEd25519 {
             let public = DevicePublicKey::parse(active.plan.protocol, &active.public_key);
-            let public =
-                public.map_err(|error| Refusal::new(ErrorCode::SignerKey, error.to_string()))?;
+            let public = public.map_err(|error| {
+                let reason = reasons::signer_public_key_invalid().with_diagnostic(error);
+                Refusal::new(ErrorCode::SignerKey, reason)
+            })?;
             return self.sign_in_hsm(HsmKey { id: key.0, public }, message);
         }
         let vault = self.vault()?;
@@ -135,7 +138,7 @@ impl Signer {
         // Checked on every use, because a Vault administrator may have changed the key's settings.
         let public = vault.ed25519(&name)?;
         if active.public_key.as_slice() != public {
-            return Err(corrupt(format!("Vault's key {name} differs from the one in the log")));
+            return Err(corrupt(reasons::signer_key_differs_from_log(key)));
         }
         Ok(Bytes(vault.sign_ed25519(&name, &public, &message)?.to_vec()))
     }
@@ -169,7 +172,11 @@ impl From<HsmError> for SignerRequestError {
                 | HsmError::KeyUnfit { .. }
                 | HsmError::WrongSignature { .. }
         );
-        if is_corrupt { corrupt(error) } else { unavailable(error) }
+        if is_corrupt {
+            corrupt(reasons::signer_hsm_key_unusable().with_diagnostic(error))
+        } else {
+            unavailable(error)
+        }
     }
 }
 
@@ -180,6 +187,10 @@ impl From<VaultError> for SignerRequestError {
         // responded.
         let is_corrupt =
             matches!(error, Unsuitable { .. } | WrongSignature { .. } | Refused { .. });
-        if is_corrupt { corrupt(error) } else { unavailable(error) }
+        if is_corrupt {
+            corrupt(reasons::signer_vault_key_unusable().with_diagnostic(error))
+        } else {
+            unavailable(error)
+        }
     }
 }

@@ -11,6 +11,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, SignerId,
     key::Protocol,
     protocol::{PrivateMessage, SessionPurpose},
+    reasons,
 };
 use strongroom_secrets::Secret;
 use uuid::Uuid;
@@ -111,10 +112,7 @@ impl Signer {
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
             let Some(receiver) = context.signer(*number) else {
-                return refuse(
-                    ErrorCode::SignerProtocol,
-                    "a message's receiver is not a participant",
-                );
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_misaddressed());
             };
             let binding = MessageContext {
                 protocol: &purpose,
@@ -142,9 +140,7 @@ impl Signer {
         let mut decrypted = ByParticipant::new();
         for PrivateMessage { sender, receiver, ciphertext } in encrypted {
             let Some(number) = context.number(*sender).filter(|_| *receiver == self.id) else {
-                let reason =
-                    "a message's sender is not a participant, or this signer isn't its receiver";
-                return refuse(ErrorCode::SignerProtocol, reason);
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_misaddressed());
             };
             let binding = MessageContext {
                 protocol: &purpose,
@@ -157,10 +153,13 @@ impl Signer {
             let message =
                 match self.identity.sealing().open(&public, &binding, ciphertext.as_slice()) {
                     Ok(message) => message,
-                    Err(error) => return refuse(ErrorCode::SignerProtocol, error.to_string()),
+                    Err(error) => {
+                        let reason = reasons::mpc_message_undecryptable(*sender);
+                        return refuse(ErrorCode::SignerProtocol, reason.with_diagnostic(error));
+                    }
                 };
             if decrypted.insert(number, message).is_some() {
-                return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_repeated(*sender));
             }
         }
         Ok(decrypted)

@@ -34,13 +34,14 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, Refusal, SignerId, State, Timestamp, TransferId,
+    Bytes, ErrorCode, KeyId, Reason, Refusal, SignerId, State, Timestamp, TransferId,
     key::Key,
     policy::Label,
     protocol::{
         LogEntry, PrivateMessage, SessionPurpose, SignedHead, SignerBroadcast, SignerRequest,
         SignerResponse,
     },
+    reasons,
     signer::BuildReport,
     transfer::Transfer,
 };
@@ -77,7 +78,7 @@ enum SignerRequestError {
     /// A transient failure. The server may retry later.
     Unavailable(String),
     /// A failure that needs an operator. Names the signer that provably cheated, if any.
-    Corrupt(String, Option<SignerId>),
+    Corrupt(Reason, Option<SignerId>),
 }
 
 /// The session, round number and relayed messages of a [`SignerRequest::Step`].
@@ -109,7 +110,7 @@ pub struct Signer {
     sessions: Mutex<signing_sessions::Sessions>,
     /// The last problem logged for an operator, kept so that it isn't logged again while it
     /// persists.
-    last_logged_problem: Mutex<String>,
+    last_logged_problem: Mutex<Option<String>>,
 }
 
 /// The dependencies that [`Signer::open`] needs.
@@ -214,7 +215,7 @@ impl Signer {
                 // The error quotes the untrusted request, so escape and truncate it.
                 let excerpt: String =
                     error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
-                let reason = format!("not a request: {excerpt}");
+                let reason = reasons::signer_request_malformed().with_diagnostic(excerpt);
                 SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
             }
         };
@@ -260,9 +261,11 @@ impl Signer {
                 // The server retries every few seconds, so log each problem only once.
                 let mut last_problem =
                     self.last_logged_problem.lock().unwrap_or_else(PoisonError::into_inner);
-                if *last_problem != reason {
+                // Compare the messages, because equality of reasons ignores diagnostics.
+                let problem = Some(reason.to_string());
+                if *last_problem != problem {
                     tracing::error!(%reason, ?culprit, "a request failed: alert an operator");
-                    last_problem.clone_from(&reason);
+                    *last_problem = problem;
                 }
                 SignerResponse::Corrupt { reason, culprit }
             }
@@ -363,7 +366,7 @@ impl Signer {
         self.follower.write().unwrap_or_else(|poisoned| {
             // After a panic, the state may be incomplete, and the last entry may not have been checked.
             let mut follower = poisoned.into_inner();
-            follower.stop("it panicked while applying an entry");
+            follower.stop(reasons::signer_panicked());
             follower
         })
     }
@@ -392,10 +395,7 @@ impl Signer {
     }
 }
 
-fn refuse<T>(
-    code: ErrorCode,
-    reason: impl Into<strongroom_domain::Reason>,
-) -> Result<T, SignerRequestError> {
+fn refuse<T>(code: ErrorCode, reason: Reason) -> Result<T, SignerRequestError> {
     Err(SignerRequestError::Refused(Refusal::new(code, reason)))
 }
 
@@ -404,13 +404,13 @@ fn unavailable(reason: impl Display) -> SignerRequestError {
 }
 
 /// Returns a corruption error that blames no signer.
-fn corrupt(reason: impl Display) -> SignerRequestError {
-    SignerRequestError::Corrupt(reason.to_string(), None)
+fn corrupt(reason: Reason) -> SignerRequestError {
+    SignerRequestError::Corrupt(reason, None)
 }
 
 /// Returns the error for a signature that fails the signer's own verification before release.
 fn invalid_signature(error: impl Display) -> SignerRequestError {
-    corrupt(format!("this signer's own signature is invalid: {error}"))
+    corrupt(reasons::signer_own_signature_invalid().with_diagnostic(error))
 }
 
 fn raw_signature(signature: &Bytes) -> Result<[u8; 64], SignerRequestError> {
@@ -419,18 +419,19 @@ fn raw_signature(signature: &Bytes) -> Result<[u8; 64], SignerRequestError> {
 
 /// Looks up a key. An unknown key is reported as this signer's log being behind.
 fn logged_key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
-    let reason = "this signer's log doesn't contain that key";
-    state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
+    let unknown = || Refusal::new(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_key(key));
+    state.keys.get(&key).ok_or_else(unknown)
 }
 
 /// Looks up a transfer. An unknown transfer is reported as this signer's log being behind.
 fn logged_transfer(state: &State, transfer: TransferId) -> Result<&Transfer, Refusal> {
-    let reason = "this signer's log doesn't contain that transfer";
-    state.transfers.get(&transfer).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
+    state.transfers.get(&transfer).ok_or_else(|| {
+        Refusal::new(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_transfer(transfer))
+    })
 }
 
 fn not_a_participant() -> Refusal {
-    Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a participant of that key")
+    Refusal::new(ErrorCode::SignerNotInSet, reasons::signer_not_key_participant())
 }
 
 impl From<Refusal> for SignerRequestError {
@@ -444,7 +445,7 @@ impl From<FollowError> for SignerRequestError {
         match error {
             FollowError::Refused(refusal) => Self::Refused(refusal),
             FollowError::Copy(_) | FollowError::Shorter { .. } | FollowError::Snapshot(_) => {
-                corrupt(error)
+                corrupt(reasons::signer_log_copy_failed().with_diagnostic(error))
             }
             FollowError::Halted(reason) => Self::Corrupt(reason, None),
         }
@@ -453,12 +454,18 @@ impl From<FollowError> for SignerRequestError {
 
 impl From<ShareError> for SignerRequestError {
     fn from(error: ShareError) -> Self {
-        let reason = format!("can't use this signer's key share: {error}");
-        match error {
+        match &error {
             // The key-encryption key is temporarily unavailable, so a retry may succeed.
-            ShareError::Seal(seal) if seal.is_unavailable() => Self::Unavailable(reason),
-            ShareError::Unsupported(_) => Refusal::new(ErrorCode::SignerProtocol, reason).into(),
-            ShareError::Seal(_) | ShareError::Malformed { .. } => Self::Corrupt(reason, None),
+            ShareError::Seal(seal) if seal.is_unavailable() => {
+                Self::Unavailable(format!("can't use this signer's key share: {error}"))
+            }
+            ShareError::Unsupported(protocol) => {
+                let reason = reasons::signer_protocol_unsupported(protocol.name());
+                Refusal::new(ErrorCode::SignerProtocol, reason).into()
+            }
+            ShareError::Seal(_) | ShareError::Malformed { .. } => {
+                corrupt(reasons::signer_share_unusable().with_diagnostic(error))
+            }
         }
     }
 }

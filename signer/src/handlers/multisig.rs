@@ -18,13 +18,14 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, Refusal, SignerId,
     key::{ActiveKey, Ceremony, Key},
     protocol::SignerResponse,
+    reasons,
     transfer::Attempts,
 };
 use strongroom_keystore::pkcs11::{HsmKey, KeyKind};
 
 use super::{
-    Signer, SignerRequestError, corrupt, device::challenge, invalid_signature, raw_signature,
-    refuse, unavailable,
+    Signer, SignerRequestError, corrupt, device::challenge, invalid_signature, not_a_participant,
+    raw_signature, refuse, unavailable,
 };
 use crate::{check::CheckedAttempt, cosigner::Cosigner, evidence::RequiredPositions};
 
@@ -73,8 +74,12 @@ impl Signer {
             RequiredPositions::for_ceremony_rounds
         };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
+        let protocol = ceremony.plan.protocol.name();
         let Some(script_type) = script_type(ceremony.plan.protocol) else {
-            return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
+            return refuse(
+                ErrorCode::SignerProtocol,
+                reasons::signer_request_wrong_protocol(protocol),
+            );
         };
         match round {
             1 => {
@@ -84,10 +89,7 @@ impl Signer {
                 Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, script_type, &ceremony),
-            _ => refuse(
-                ErrorCode::SignerProtocol,
-                format!("a multisig ceremony has no round {round}"),
-            ),
+            _ => refuse(ErrorCode::SignerProtocol, reasons::signer_round_unknown(protocol, round)),
         }
     }
 
@@ -100,15 +102,14 @@ impl Signer {
         ceremony: &Ceremony,
     ) -> Result<SignerResponse, SignerRequestError> {
         let Some(published) = ceremony.rounds.get(&1) else {
-            return refuse(
-                ErrorCode::SignerLogBehind,
-                "the first round is not complete in the log",
-            );
+            return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_round(1));
         };
         let cosigner_set =
             CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
-        let cosigner_set = cosigner_set
-            .map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
+        let cosigner_set = cosigner_set.map_err(|error| {
+            let reason = reasons::signer_cosigner_set_invalid().with_diagnostic(error);
+            Refusal::new(ErrorCode::CeremonyPlan, reason)
+        })?;
         // Without this check, `own_expression` would create a new seed that doesn't match the
         // published key.
         if !self.uses_hsm(key, script_type) && !self.has_seed(key) {
@@ -121,8 +122,7 @@ impl Signer {
             .get(&self.id)
             .and_then(|index| cosigner_set.descriptor.keys().get(*index));
         if logged != Some(&own_key) {
-            let reason = "the key in the log differs from the one that this signer published";
-            return Err(corrupt(reason));
+            return Err(corrupt(reasons::signer_key_differs_from_log(key)));
         }
         let descriptor = cosigner_set.descriptor.to_string().into_bytes();
         self.confirm_key(key, Bytes::default(), Bytes(descriptor))
@@ -139,12 +139,12 @@ impl Signer {
         if self.uses_hsm(key, script_type) {
             let hsm_key = self.generate_in_hsm(key, KeyKind::Secp256k1)?;
             let point = hex::encode(hsm_key.public.to_bytes().as_slice());
-            return point.parse().map_err(|_| corrupt("the HSM's public key is not a valid point"));
+            return point.parse().map_err(|_| corrupt(reasons::signer_public_key_invalid()));
         }
         let name = self.share_name(key, SEED_EPOCH);
         let offline_seed = self.identity.seed();
         let cosigner = Cosigner::create_or_load(&self.sealer, &self.directory, name, offline_seed)?;
-        cosigner.expression(&account_path(key, script_type)).map_err(corrupt)
+        cosigner.expression(&account_path(key, script_type)).map_err(unusable_key)
     }
 
     /// Returns whether this signer's key belongs in its HSM. A key in a file stays there, even if
@@ -163,9 +163,7 @@ impl Signer {
         key: KeyId,
         cosigner_set: &CosignerSet,
     ) -> Result<(usize, OwnKey), SignerRequestError> {
-        let not_a_cosigner =
-            || Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a cosigner of that key");
-        let place = *cosigner_set.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
+        let place = *cosigner_set.signers.get(&self.id).ok_or_else(not_a_participant)?;
         match cosigner_set.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = DevicePublicKey::Secp256k1(point.serialize());
@@ -183,7 +181,7 @@ impl Signer {
                 };
                 Ok((place, OwnKey::File(cosigner)))
             }
-            None => Err(not_a_cosigner().into()),
+            None => Err(not_a_participant().into()),
         }
     }
 
@@ -192,7 +190,7 @@ impl Signer {
         let key = active.plan.key;
         // For a key in a file, it suffices that `own_key` can decrypt it.
         if let (_, OwnKey::Hsm(hsm_key)) =
-            self.own_key(key, &CosignerSet::from_key(active).map_err(corrupt)?)?
+            self.own_key(key, &CosignerSet::from_key(active).map_err(unusable_key)?)?
         {
             self.sign_in_hsm(hsm_key, challenge(key))?;
         }
@@ -208,7 +206,7 @@ impl Signer {
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
         let Some(unsigned) = unsigned else {
-            let reason = "this is not a transaction of a multisig wallet";
+            let reason = reasons::transaction_invalid().with_diagnostic("not a multisig PSBT");
             return refuse(ErrorCode::SignerIntentMismatch, reason);
         };
         self.sign_multisig(&checked.active, &unsigned)
@@ -220,14 +218,14 @@ impl Signer {
         active: &ActiveKey,
         unsigned: &UnsignedTx,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
+        let cosigner_set = CosignerSet::from_key(active).map_err(unusable_key)?;
         if *unsigned.descriptor() != cosigner_set.descriptor {
-            let reason = "the transaction spends UTXOs of another wallet";
+            let reason = reasons::transaction_descriptor_mismatch();
             return refuse(ErrorCode::SignerIntentMismatch, reason);
         }
         let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signatures = match own_key {
-            OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(corrupt)?.signatures,
+            OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(unusable_key)?.signatures,
             OwnKey::Hsm(key) => {
                 let sign = |payload: &InputPayload| {
                     raw_signature(&self.sign_in_hsm(key.clone(), payload.digest.to_vec())?)
@@ -247,7 +245,10 @@ impl Signer {
         sender: Sender<'_>,
         text: &str,
     ) -> Result<SignerResponse, SignerRequestError> {
-        self.sign_multisig(sender.key, &UnsignedTx::for_message(sender, text).map_err(corrupt)?)
+        self.sign_multisig(
+            sender.key,
+            &UnsignedTx::for_message(sender, text).map_err(unusable_key)?,
+        )
     }
 
     /// Returns this cosigner's signature for a proof of possession.
@@ -258,11 +259,14 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let epoch = active.epoch;
         let digest = digest(message);
-        let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
+        let cosigner_set = CosignerSet::from_key(active).map_err(unusable_key)?;
         let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => Bytes(
-                cosigner.prove(&cosigner_set.descriptor, epoch, digest).map_err(corrupt)?.to_vec(),
+                cosigner
+                    .prove(&cosigner_set.descriptor, epoch, digest)
+                    .map_err(unusable_key)?
+                    .to_vec(),
             ),
             OwnKey::Hsm(key) => self.sign_in_hsm(key, digest.to_vec())?,
         };
@@ -280,4 +284,8 @@ pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: 
         cosigner_set.and_then(|cosigner_set| cosigner_set.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());
     place.is_some_and(|place| attempts.partials.contains_key(&place))
+}
+
+fn unusable_key(error: impl std::fmt::Display) -> SignerRequestError {
+    corrupt(reasons::signer_multisig_key_unusable().with_diagnostic(error))
 }

@@ -11,12 +11,13 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, Refusal, State, Timestamp, TransferId, UserId, approval_message,
-    check_trusted,
+    Bytes, ErrorCode, Reason, ReasonRenderer, Refusal, State, Timestamp, TransferId, UserId,
+    approval_message, check_trusted,
     governance::Role,
     granted_call,
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
+    reasons,
     signer::OfflineSessionCompleted,
     transfer::{Attempts, BatchWithdrawal, ReturnPurpose, Transfer, TransferRequest},
 };
@@ -47,9 +48,12 @@ pub enum OfflineSessionError {
     /// A precondition failed, such as a check of the custodians, the clock or the log.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The signer is temporarily unavailable, or its data is corrupt.
+    /// A device or file is temporarily unavailable.
     #[error("{0}")]
-    Unable(String),
+    Unavailable(String),
+    /// The signer's own data is corrupt, or it has stopped following the log.
+    #[error(transparent)]
+    Corrupt(Reason),
     /// Reading from or writing to the terminal failed.
     #[error("the console can't be used: {0}")]
     Console(#[from] io::Error),
@@ -59,9 +63,8 @@ impl From<SignerRequestError> for OfflineSessionError {
     fn from(error: SignerRequestError) -> Self {
         match error {
             SignerRequestError::Refused(refusal) => Self::Refused(refusal),
-            SignerRequestError::Unavailable(reason) | SignerRequestError::Corrupt(reason, _) => {
-                Self::Unable(reason)
-            }
+            SignerRequestError::Unavailable(diagnostic) => Self::Unavailable(diagnostic),
+            SignerRequestError::Corrupt(reason, _) => Self::Corrupt(reason),
         }
     }
 }
@@ -90,6 +93,18 @@ impl Signer {
     /// Runs `read` on the verified state. Fails if the log follower has halted.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, OfflineSessionError> {
         Ok(read(self.follower().audited().map_err(SignerRequestError::from)?.state()))
+    }
+
+    /// Renders a reason for the custodians, with the names and token decimals in this signer's log.
+    /// A signer that has stopped following the log doesn't use them.
+    pub fn render(&self, reason: &Reason) -> String {
+        self.read(|state| ReasonRenderer::new(state).message(reason))
+            .unwrap_or_else(|_halted| reason.to_string())
+    }
+
+    /// Renders a refusal for the custodians, prefixed with its error code.
+    pub fn render_refusal(&self, refusal: &Refusal) -> String {
+        format!("{}: {}", refusal.code, self.render(&refusal.reason))
     }
 
     /// Describes what has changed since the last completed offline session, and what is frozen. An
@@ -125,7 +140,8 @@ impl Signer {
                 // session.
                 requests.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
-            responses.push((request, response));
+            // The custodians have seen any diagnostic. It is neither signed nor logged.
+            responses.push((request, response.for_log()));
         }
         // The entries must be durable before the signed session refers to their head.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
@@ -168,17 +184,14 @@ impl Signer {
         // date. No session can complete with such a date, because the cosignatures wouldn't be
         // recent.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
-            let reason = format!(
-                "the clock reads {now}, but the last offline session was later, at {}",
-                before.at
-            );
+            let reason = reasons::signer_clock_before_last_session(now, before.at);
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
         let state = follower.audited()?.state();
         let governance = state.governance.in_force()?;
         if !governance.is_offline(self.id) {
-            let reason = "the governance configuration in this log doesn't list this signer as an offline one";
+            let reason = reasons::signer_not_listed_as_air_gapped();
             return refuse(ErrorCode::OfflineSessionInvalid, reason);
         }
         for custodian in custodians {
@@ -191,11 +204,8 @@ impl Signer {
         if let Some(offline_session) = recorded.filter(|_| !is_pardoned)
             && !self.signing_history.has_offline_session(&offline_session.signature)
         {
-            let reason = format!(
-                "the log has offline session {} of {}, but this disk doesn't: it is an older copy. An officer \
-                 must quarantine this signer, and a quorum can release it",
-                offline_session.number, offline_session.at
-            );
+            let reason =
+                reasons::signer_disk_rolled_back(offline_session.number, offline_session.at);
             return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
         // Every checkpoint covers entry 1, and an overlap of 1 means a majority. So this only
@@ -238,7 +248,7 @@ impl Signer {
         screen.print_line(&format!(
             "{}: {}",
             describe_request(request),
-            describe_response(&response)
+            describe_response(self, &response)
         ))?;
         // Omit transient failures, so that the request can be retried in another session the same
         // day, for example once the HSM is connected.
@@ -266,7 +276,8 @@ impl Signer {
             Err(error) => return Err(error.into()),
         };
         if let Some(refusal) = refusal {
-            screen.print_line(&format!("NOT SIGNED: {refusal}"))?;
+            let message = ReasonRenderer::new(state).message(&refusal.reason);
+            screen.print_line(&format!("NOT SIGNED: {}: {message}", refusal.code))?;
             return Ok(Decision::Respond(refusal));
         }
         loop {
@@ -279,6 +290,7 @@ impl Signer {
                 ("", _) => return Ok(Decision::Leave),
                 (text, _) if text == confirmation => return Ok(Decision::Sign),
                 (_, Some(reason)) if (1..=MAX_REASON_BYTES).contains(&reason.len()) => {
+                    let reason = reasons::custodians_declined(reason);
                     let refusal = Refusal::new(ErrorCode::CustodianRefused, reason);
                     return Ok(Decision::Respond(refusal));
                 }
@@ -386,7 +398,7 @@ fn refuse_if_custodian_approved(
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id))?;
     let approvals = &proposal.votes()?.approvals;
     let custodian = custodians.iter().find(|custodian| approvals.contains_key(custodian))?;
-    let reason = format!("{custodian} has approved this payment: let two other custodians sign it");
+    let reason = reasons::custodian_approved_transfer(*custodian);
     Some(Refusal::new(ErrorCode::CustodianApproved, reason))
 }
 
@@ -411,13 +423,13 @@ fn describe_request(request: &SignerRequest) -> String {
     }
 }
 
-fn describe_response(response: &SignerResponse) -> String {
+fn describe_response(signer: &Signer, response: &SignerResponse) -> String {
     if let SignerResponse::Refused(refusal) = response {
-        format!("refused, {refusal}")
+        format!("refused, {}", signer.render_refusal(refusal))
     } else if let SignerResponse::Unavailable { reason } = response {
         format!("not possible now, {reason}")
     } else if let SignerResponse::Corrupt { reason, .. } = response {
-        format!("FAILED, {reason}")
+        format!("FAILED, {}", signer.render(reason))
     } else {
         "done".to_owned()
     }

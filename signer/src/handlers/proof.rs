@@ -13,6 +13,7 @@ use strongroom_domain::{
     AddressPath, ErrorCode, KeyId, Network, Refusal, State, approval_message,
     key::{ActiveKey, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerResponse},
+    reasons,
 };
 
 use super::{
@@ -30,14 +31,14 @@ impl Signer {
         epoch: u32,
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let refuse = |reason: String| Err(Refusal::new(ErrorCode::SignerKey, reason));
+        let refuse = |reason| Err(Refusal::new(ErrorCode::SignerKey, reason));
         let write_message = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
-                return refuse(format!("the key uses the shares of epoch {}", active.epoch));
+                return refuse(reasons::signer_epoch_mismatch(epoch, active.epoch));
             }
             if matches!(active.proof, PossessionStatus::Given { epoch: proven } if proven == epoch)
             {
-                return refuse("these shares are already proven".to_owned());
+                return refuse(reasons::signer_epoch_already_proven(epoch));
             }
             let log = state.governance.in_force()?.log;
             Ok(approval_message::proof_of_possession(log, key, epoch, active.proof_identity()))
@@ -85,15 +86,16 @@ impl Signer {
                 Some((reserve.network, approval_message::reserve_proof(log, open_proof, wallet)?))
             });
             needed.ok_or_else(|| {
-                let reason = "the open proof of reserves doesn't need this key's signature";
-                Refusal::new(ErrorCode::SignerKey, reason)
+                Refusal::new(ErrorCode::SignerKey, reasons::signer_reserve_signature_unneeded())
             })
         };
         let (active, (network, text)) =
             self.key_to_prove(key, RequiredPositions::for_reserves, write_message)?;
         let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
-        let unsignable =
-            |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
+        let unsignable = |error: TransactionError| {
+            let reason = reasons::signer_message_unsignable().with_diagnostic(error);
+            Refusal::new(ErrorCode::SignerKey, reason)
+        };
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
         match (active.plan.protocol.scheme(), messages.round) {
@@ -130,7 +132,10 @@ impl Signer {
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;
         let Key::Active(active) = logged else {
-            return refuse(ErrorCode::SignerKey, format!("the key is {}", logged.name()));
+            return refuse(
+                ErrorCode::SignerKey,
+                reasons::signer_key_wrong_state(key, logged.name()),
+            );
         };
         let message = write_message(state, active)?;
         let position = position(follower.evidence());
@@ -143,5 +148,5 @@ impl Signer {
 
 fn refuse_round(active: &ActiveKey, round: u16) -> Result<SignerResponse, SignerRequestError> {
     let protocol = active.plan.protocol.name();
-    refuse(ErrorCode::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
+    refuse(ErrorCode::SignerProtocol, reasons::signer_round_unknown(protocol, round))
 }

@@ -16,6 +16,7 @@ use strongroom_domain::{
     audit::VerifiedState,
     key::{KeyScheme, Protocol},
     protocol::SignerResponse,
+    reasons,
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
 
@@ -45,7 +46,8 @@ impl Signer {
         let follower = RwLockWriteGuard::downgrade(follower);
         let checked = self.check_attempt(&follower, transfer, attempt)?;
         if !is_expected(checked.active.plan.protocol) {
-            let reason = format!("the key is a {} key", checked.active.plan.protocol.name());
+            let reason =
+                reasons::signer_request_wrong_protocol(checked.active.plan.protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
         let ConflictSet { uses, expires } = checked.conflict_set.clone();
@@ -109,8 +111,7 @@ impl Signer {
         if let Some((receiving, _)) = authorized.receiver()
             && follower.evidence().last_proof_of_possession(receiving.key).is_none()
         {
-            let reason = "the receiving wallet's key has no valid proof of possession";
-            return refuse(ErrorCode::KeyUnproven, reason);
+            return refuse(ErrorCode::KeyUnproven, reasons::signer_receiver_key_unproven());
         }
         Ok(check(&authorized, self.id, now)?)
     }
@@ -147,9 +148,7 @@ impl Signer {
             return Ok(logged.wrong_state()?);
         };
         if !self.has_history_since(state, request.approved_at) {
-            let reason = "this signer's journal is incomplete for the time since the transfer was \
-            approved, so a signature may exist";
-            return refuse(ErrorCode::SignerAttemptConflict, reason);
+            return refuse(ErrorCode::SignerAttemptConflict, reasons::signer_history_incomplete());
         }
         // No key is used, so a majority of witnesses (an overlap of 1) suffices, however old the
         // cosignatures.
@@ -213,8 +212,7 @@ fn require_own_time_limits(
     match ends_at.filter(|ends_at| now < *ends_at) {
         None => Ok(delay_s),
         Some(ends_at) => {
-            let reason = format!("by this signer's clock the time lock ends at {ends_at}");
-            Err(Refusal::new(ErrorCode::TimeLock, reason))
+            Err(Refusal::new(ErrorCode::TimeLock, reasons::signer_time_lock_pending(ends_at)))
         }
     }
 }

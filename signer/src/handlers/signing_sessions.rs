@@ -15,6 +15,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, Refusal, SignerId, TransferId,
     key::ActiveKey,
     protocol::{SessionPurpose, SignerBroadcast, SignerResponse},
+    reasons,
 };
 use strongroom_secrets::Secret;
 
@@ -99,7 +100,7 @@ impl Sessions {
     fn begin(&mut self, target: Target, waiting: PendingSession) -> Result<(), SignerRequestError> {
         // Checked again, because two requests for the same session may run concurrently.
         if self.has_begun(target, &waiting.session) {
-            return refuse(ErrorCode::SignerProtocol, "this session has already begun");
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_id_reused());
         }
         let sessions = self.by_target.entry(target).or_default();
         if sessions.begun.len() >= MAX_SESSION_IDS {
@@ -185,7 +186,7 @@ impl Signer {
             earlier.bytes == current.bytes && earlier.active == current.active
         };
         if !waiting.checked.as_ref().is_some_and(is_same) {
-            return refuse(ErrorCode::SignerProtocol, "the session belongs to another attempt");
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_attempt_mismatch());
         }
         self.continue_session(waiting, messages)
     }
@@ -205,7 +206,7 @@ impl Signer {
             let signers: BTreeSet<_> =
                 messages.broadcasts.iter().map(|broadcast| broadcast.signer).collect();
             if signers.len() != messages.broadcasts.len() {
-                return refuse(ErrorCode::SignerProtocol, "a signer is named twice");
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_signer_repeated());
             }
             let active = active.clone();
             let payloads = vec![payload];
@@ -213,7 +214,7 @@ impl Signer {
         }
         let waiting = self.take_waiting(work, messages)?;
         if waiting.active.public_package != active.public_package {
-            return refuse(ErrorCode::SignerProtocol, "the session uses other shares");
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_shares_mismatch());
         }
         self.continue_session(waiting, messages)
     }
@@ -224,14 +225,16 @@ impl Signer {
         work: SessionPurpose,
         messages: RoundMessages<'_>,
     ) -> Result<(), SignerRequestError> {
-        if messages.session.as_slice().len() != SESSION_BYTES {
-            return refuse(ErrorCode::SignerProtocol, "a session's id must have 16 bytes");
+        let length = messages.session.as_slice().len();
+        if length != SESSION_BYTES {
+            let reason = reasons::mpc_session_id_length(length, SESSION_BYTES);
+            return refuse(ErrorCode::SignerProtocol, reason);
         }
         if !messages.encrypted.is_empty() {
-            return refuse(ErrorCode::SignerProtocol, "round 1 can't have private messages yet");
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_private_message_too_early());
         }
         if self.sessions().has_begun(target(work), messages.session) {
-            return refuse(ErrorCode::SignerProtocol, "this session has already begun");
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_id_reused());
         }
         Ok(())
     }
@@ -243,9 +246,10 @@ impl Signer {
     ) -> Result<PendingSession, SignerRequestError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
-            None => {
-                refuse(ErrorCode::SignerProtocol, "this session has no such round: begin a new one")
-            }
+            None => refuse(
+                ErrorCode::SignerProtocol,
+                reasons::mpc_session_round_unexpected(messages.round),
+            ),
         }
     }
 
@@ -265,10 +269,7 @@ impl Signer {
         let numbers: Option<BTreeSet<u16>> =
             signers.iter().map(|signer| context.number(*signer)).collect();
         let Some(numbers) = numbers else {
-            return refuse(
-                ErrorCode::SignerProtocol,
-                "one of the session's signers has no share of the key",
-            );
+            return refuse(ErrorCode::SignerProtocol, reasons::mpc_session_signer_without_share());
         };
         let id = unique_session_id(work, session);
         let verifies_own_part = self.may_be_blamed(work);
@@ -345,7 +346,7 @@ impl Signer {
             RoundOutcome::PartialSignatures(bytes) => {
                 Ok(SignerResponse::Stepped { message: Bytes(bytes), private_messages: Vec::new() })
             }
-            RoundOutcome::NewShare(_) => Err(corrupt("a signing session ended with a share")),
+            RoundOutcome::NewShare(_) => Err(corrupt(reasons::mpc_outcome_unexpected())),
         }
     }
 
@@ -375,20 +376,17 @@ impl Signer {
         let sent = messages.broadcasts.iter().filter(|_| !expected.broadcasts.is_empty());
         for SignerBroadcast { signer, message } in sent {
             let Some(number) = context.number(*signer) else {
-                return refuse(
-                    ErrorCode::SignerProtocol,
-                    "a message's sender is not a participant",
-                );
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_misaddressed());
             };
             if broadcasts.insert(number, message.0.clone()).is_some() {
-                return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");
+                return refuse(ErrorCode::SignerProtocol, reasons::mpc_message_repeated(*signer));
             }
         }
         let private_messages = self.decrypt_messages(&context, waiting.sent, messages.encrypted)?;
         let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
-            Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),
+            Err(error) => refuse(ErrorCode::SignerProtocol, error.reason()),
         }
     }
 
@@ -413,8 +411,7 @@ impl Signer {
         if share.public_key_package() != active.public_package.as_slice()
             || active.index_of(self.id) != Some(share.participant())
         {
-            let reason = "this signer's key share doesn't belong to the key in the log";
-            return Err(corrupt(reason));
+            return Err(corrupt(reasons::signer_key_differs_from_log(key)));
         }
         // Replaces the share of the previous epoch.
         sessions.shares.insert(key, (epoch, Arc::clone(&share)));
@@ -433,7 +430,7 @@ fn session_error(
 ) -> SignerRequestError {
     let culprit = error.culprit().and_then(|number| context.signer(number)).filter(|_| encrypted);
     if culprit.is_some() || matches!(error, RoundError::Corrupt(_)) {
-        return SignerRequestError::Corrupt(error.to_string(), culprit);
+        return SignerRequestError::Corrupt(error.reason(), culprit);
     }
-    Refusal::new(ErrorCode::SignerProtocol, error.to_string()).into()
+    Refusal::new(ErrorCode::SignerProtocol, error.reason()).into()
 }

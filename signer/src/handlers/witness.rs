@@ -9,7 +9,7 @@
 use std::sync::RwLockWriteGuard;
 
 use strongroom_domain::{
-    ErrorCode, Refusal, governance::ActiveGovernance, protocol::SignerResponse,
+    ErrorCode, Refusal, governance::ActiveGovernance, protocol::SignerResponse, reasons,
 };
 use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
@@ -49,9 +49,10 @@ impl Signer {
             }
             // Both of the log's keys signed it, but its history differs from this signer's.
             Err(error @ WitnessRefusal::Inconsistent(_)) if is_fork(&follower, &request) => {
-                return refuse(ErrorCode::SignerLogFork, error.to_string());
+                let reason = reasons::signer_checkpoint_inconsistent().with_diagnostic(error);
+                return refuse(ErrorCode::SignerLogFork, reason);
             }
-            Err(error) => return refuse(ErrorCode::SignerCheckpoint, error.to_string()),
+            Err(error) => return Err(invalid_checkpoint(error).into()),
         };
         require_own_tree(&follower, accepted.head())?;
         let name = governance.witness_name(self.id);
@@ -65,7 +66,7 @@ impl Signer {
         self.signing_history.cosign(&mut last_cosigned, cosigned, head)?;
         let signature = key
             .cosign(&accepted, self.now())
-            .map_err(|error| corrupt(format!("can't cosign the checkpoint: {error}")))?;
+            .map_err(|error| corrupt(reasons::signer_cosigning_failed().with_diagnostic(error)))?;
         Ok(SignerResponse::Cosigned { signature: signature.to_string() })
     }
 
@@ -79,9 +80,7 @@ impl Signer {
         let mut follower = self.follower_mut();
         let policy =
             current_governance(&follower)?.majority_policy().map_err(invalid_governance_key)?;
-        let witnessed = policy
-            .witnessed_checkpoint(&note)
-            .map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?;
+        let witnessed = policy.witnessed_checkpoint(&note).map_err(invalid_checkpoint)?;
         let tree = witnessed.head();
         let cosigned_at = majority_time(&follower, &witnessed)?;
         match follower.roots().at(tree.size) {
@@ -89,12 +88,8 @@ impl Signer {
             // A majority of witnesses saw a different history, so nothing in this one can be
             // trusted.
             Some(root) => {
-                let reason = format!(
-                    "this log is a fork: witnesses cosigned {} entries with root {}, but here the \
-                     root is {root}",
-                    tree.size, tree.root
-                );
-                follower.stop(&reason);
+                let reason = reasons::signer_log_forked(tree.size, tree.root, root);
+                follower.stop(reason.clone());
                 return Err(corrupt(reason));
             }
             None => require_own_tree(&follower, tree)?,
@@ -131,7 +126,7 @@ fn majority_time(
 /// Parses a checkpoint as a signed note.
 fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
     let note: Result<Note, _> = checkpoint.parse();
-    Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
+    Ok(note.map_err(invalid_checkpoint)?)
 }
 
 /// Returns the governance configuration in force. Fails until a pending rollback entry has been
@@ -139,8 +134,7 @@ fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
 fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRequestError> {
     let governance = follower.audited()?.state().governance.in_force()?;
     if follower.awaits_rollback() {
-        let reason = "the log has a new name after its rollback, which must be read first";
-        return refuse(ErrorCode::SignerLogBehind, reason);
+        return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_rollback());
     }
     Ok(governance)
 }
@@ -152,21 +146,14 @@ fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), SignerReq
     match follower.roots().at(size) {
         Some(own) if own == root => Ok(()),
         Some(own) => {
-            let reason = format!(
-                "the checkpoint has root {root} for {size} entries, but this log has {own}"
-            );
+            let reason = reasons::signer_checkpoint_root_mismatch(size, root, own);
             refuse(ErrorCode::SignerLogFork, reason)
         }
         None if size > own_size => {
-            let reason =
-                format!("the checkpoint has {size} entries, but this signer has only {own_size}");
-            refuse(ErrorCode::SignerLogBehind, reason)
+            refuse(ErrorCode::SignerLogBehind, reasons::signer_checkpoint_ahead(size, own_size))
         }
         None => {
-            let reason = format!(
-                "the checkpoint has {size} entries, which is too old: this signer has {own_size}"
-            );
-            refuse(ErrorCode::SignerCheckpoint, reason)
+            refuse(ErrorCode::SignerCheckpoint, reasons::signer_checkpoint_too_old(size, own_size))
         }
     }
 }
@@ -184,5 +171,10 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
 /// Converts an invalid-key error, which shouldn't occur because governance rules reject invalid
 /// keys.
 fn invalid_governance_key(error: impl std::fmt::Display) -> SignerRequestError {
-    corrupt(format!("a key of the governance configuration is invalid: {error}"))
+    corrupt(reasons::signer_governance_key_invalid().with_diagnostic(error))
+}
+
+fn invalid_checkpoint(error: impl std::fmt::Display) -> Refusal {
+    let reason = reasons::signer_checkpoint_invalid().with_diagnostic(error);
+    Refusal::new(ErrorCode::SignerCheckpoint, reason)
 }

@@ -21,6 +21,8 @@ use strongroom_eventlog::{
 use strongroom_secrets::{IfExists, write_durably};
 use thiserror::Error;
 
+use crate::Failure;
+
 /// The maximum number of entries in a page, as returned by [`LogCopy::page_after`].
 const PAGE_ENTRIES: u64 = 512;
 /// A page ends with the entry that takes it past this size, so that it fits in one message.
@@ -54,8 +56,8 @@ pub enum LogCopyError {
     )]
     Forked { actual: Head, acknowledged: Head },
     /// The callback passed to [`LogCopy::open`] rejected an entry.
-    #[error("entry {position} of the log copy is invalid: {why}")]
-    RefusedEntry { position: u64, why: String },
+    #[error("entry {position} of the log copy is invalid: {source}")]
+    RefusedEntry { position: u64, source: Failure },
     /// An earlier write failed, so the state on disk is unknown.
     #[error("the log copy stopped after a failed write: check the disk, and restart the signer")]
     Stopped,
@@ -118,7 +120,7 @@ impl LogCopy {
     pub fn open(
         path: &Path,
         acknowledged: Head,
-        mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), String>,
+        mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), Failure>,
     ) -> Result<OpenedLogCopy, LogCopyError> {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
@@ -141,8 +143,9 @@ impl LogCopy {
                 Err(corruption) => return Err(corruption),
             };
             let position = entry.position;
-            apply(&entry, chain.head().leaf, &pair.payload)
-                .map_err(|why| LogCopyError::RefusedEntry { position: position.get(), why })?;
+            apply(&entry, chain.head().leaf, &pair.payload).map_err(|source| {
+                LogCopyError::RefusedEntry { position: position.get(), source }
+            })?;
             if position == acknowledged.position && chain.head() != acknowledged {
                 return Err(LogCopyError::Forked { actual: chain.head(), acknowledged });
             }

@@ -5,7 +5,7 @@
 //! signer's own journal, without waiting for the log, which the server controls.
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId};
+use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId, reasons};
 
 use super::{JournalRecord, SigningHistory};
 use crate::journal::JournalError;
@@ -44,10 +44,7 @@ impl SigningHistory {
         match participants.into_iter().find(is_banned) {
             None => Ok(()),
             Some(participant) => {
-                let reason = format!(
-                    "this signer caught participant {participant} cheating with the shares of epoch {epoch} \
-                     of key {key}: change the key's shares first"
-                );
+                let reason = reasons::mpc_participant_banned(*participant, key, epoch);
                 Err(Refusal::new(ErrorCode::SignerQuarantined, reason))
             }
         }

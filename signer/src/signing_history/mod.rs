@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, governance::LogRolledBack,
-    protocol::SignedHead, wallet::ConflictKey,
+    protocol::SignedHead, reasons, wallet::ConflictKey,
 };
 
 use crate::{
@@ -414,8 +414,7 @@ impl SigningHistory {
     ) -> Result<PendingSigning, Refusal> {
         let mut index = self.lock();
         if !cancels && maybe_signed.transfers().any(|id| index.abstained.contains(&id)) {
-            let reason = "this signer has promised not to sign a payment of this transfer: it only \
-                           signs a cancellation";
+            let reason = reasons::signer_has_abstained();
             return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason));
         }
         let is_acknowledged = index.acknowledged.position >= head.position;
@@ -518,7 +517,7 @@ impl SigningHistory {
         {
             let mut index = self.lock();
             if index.by_transfer.get(&transfer).is_some_and(|kept| !kept.is_empty()) {
-                let reason = "an attempt of the transfer is in the signing history, so a signature may exist";
+                let reason = reasons::signer_history_has_attempt();
                 return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason).into());
             }
             // Inserted before it is durable, so that concurrent requests see it.

@@ -15,7 +15,7 @@ pub(crate) mod tests;
 use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_chains::threshold::CombineError;
-use strongroom_domain::key::Protocol;
+use strongroom_domain::{Reason, key::Protocol, reasons};
 use strongroom_secrets::Secret;
 use thiserror::Error;
 
@@ -214,6 +214,21 @@ pub enum RoundError {
 }
 
 impl RoundError {
+    /// Returns the reason for the signer's response. The protocol's own details are its diagnostic.
+    pub(crate) fn reason(&self) -> Reason {
+        match self {
+            Self::WrongSenders => reasons::mpc_senders_mismatch(),
+            Self::OwnMessageAltered => reasons::mpc_own_message_altered(),
+            Self::Invalid(detail) => reasons::mpc_parameters_invalid().with_diagnostic(detail),
+            Self::Malformed(culprit) => reasons::mpc_message_malformed(*culprit),
+            Self::Culprit { culprit, reason } => {
+                reasons::mpc_message_invalid(*culprit).with_diagnostic(reason)
+            }
+            Self::Failed(detail) => reasons::mpc_aborted().with_diagnostic(detail),
+            Self::Corrupt(detail) => reasons::signer_share_unusable().with_diagnostic(detail),
+        }
+    }
+
     /// Returns the participant that is provably malicious or faulty, if any.
     pub const fn culprit(&self) -> Option<u16> {
         match self {

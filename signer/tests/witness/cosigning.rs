@@ -6,7 +6,7 @@
 //! `WitnessConflict`.
 
 use strongroom_domain::{
-    ErrorCode,
+    ErrorCode, Reason,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
@@ -16,7 +16,10 @@ use strongroom_domain_testkit::{
 };
 use strongroom_eventlog::{KeyAlgorithm, KeyName, Note, VerifierKey};
 use strongroom_signer::{
+    follower::FollowError,
+    handlers::StartError,
     journal::Journal,
+    log_copy::LogCopyError,
     signing_history::{CosignedTree, JournalRecord, SigningHistory},
 };
 use strongroom_signer_testkit::LedgerExt as _;
@@ -219,10 +222,14 @@ fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let cosigned = JournalRecord::Cosigned(CosignedTree { origin, size, root });
     opened.append_durable(&[cosigned]).unwrap();
     drop(opened);
-    let error = home.try_open().err().unwrap().to_string();
-    assert!(error.contains("fork"), "{error}");
+    let error = home.try_open().err().unwrap();
+    let StartError::Follow(FollowError::Copy(LogCopyError::RefusedEntry { source, .. })) = &error
+    else {
+        panic!("{error}")
+    };
+    assert_eq!(source.downcast_ref::<Reason>().map(Reason::code), Some("signer_log_forked"));
     // A log copy without the cosigned entries is refused too.
     std::fs::write(home.copy(), "").unwrap();
-    let error = home.try_open().err().unwrap().to_string();
-    assert!(error.contains("cosigned"), "{error}");
+    let error = home.try_open().err().unwrap();
+    assert!(matches!(error, StartError::Follow(FollowError::Shorter { .. })), "{error}");
 }

@@ -228,11 +228,11 @@ pub(crate) fn refused(response: &SignerResponse, code: ErrorCode) {
     }
 }
 
-/// Asserts that the signer reports corruption, with `word` in the reason.
+/// Asserts that the signer reports corruption, with this reason code.
 #[track_caller]
-pub(crate) fn corrupt(response: &SignerResponse, word: &str) {
+pub(crate) fn corrupt(response: &SignerResponse, code: &str) {
     match response {
-        SignerResponse::Corrupt { reason, .. } => assert!(reason.contains(word), "{reason}"),
+        SignerResponse::Corrupt { reason, .. } => assert_eq!(reason.code(), code, "{reason}"),
         other => panic!("not corrupt: {other:?}"),
     }
 }

@@ -19,6 +19,7 @@ use strongroom_domain::{
     policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
+    reasons,
     signer::{OfflineSessionCompleted, Quarantined},
     wallet::Utxo,
 };
@@ -236,12 +237,12 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (home, transfer) = pending_withdrawal(VALID_S);
     let left = offline_session(&home, CUSTODIANS, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
-    let refused = offline_session(&home, CUSTODIANS, "no nobody knows this payment\n").0.unwrap();
+    let refused = offline_session(&home, CUSTODIANS, "no unknown withdrawal\n").0.unwrap();
     let response = refused.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
-        (refusal.code, &*refusal.reason),
-        (ErrorCode::CustodianRefused, "nobody knows this payment")
+        (refusal.code, &refusal.reason),
+        (ErrorCode::CustodianRefused, &reasons::custodians_declined("unknown withdrawal"))
     );
     // The signer also abstains, so the transfer can end without another session.
     let abstained = refused.response_to(&SignerRequest::Abstain { transfer });

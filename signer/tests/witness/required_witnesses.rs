@@ -180,8 +180,8 @@ fn a_signer_stops_when_the_witnesses_saw_another_history() {
     other.grow(2);
     let signer = home.reader();
     let checkpoint = other.witnessed_by(2);
-    corrupt(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), "fork");
-    corrupt(&ask(&signer, &home.ledger.cosign(0)), "fork");
+    corrupt(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), "signer_log_forked");
+    corrupt(&ask(&signer, &home.ledger.cosign(0)), "signer_log_forked");
     home.ledger.grow(1);
-    corrupt(&push(&signer, &home.ledger), "fork");
+    corrupt(&push(&signer, &home.ledger), "signer_log_forked");
 }

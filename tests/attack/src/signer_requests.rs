@@ -11,6 +11,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, Head, Spends, Timestamp, TransferId, approval_message,
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
+    reason::ReasonParam,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
 use strongroom_eventlog::NoteSignature;
@@ -34,11 +35,10 @@ pub(crate) struct RoundPost {
 fn outcome(response: &SignerResponse) -> &'static str {
     match response {
         SignerResponse::Refused(refusal) => refusal.code.id(),
-        SignerResponse::Corrupt { reason, .. } => {
-            let rule =
-                reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<ErrorCode>().ok());
-            rule.map_or("stops", ErrorCode::id)
-        }
+        SignerResponse::Corrupt { reason, .. } => match reason.param("error_code") {
+            Some(ReasonParam::Text(code)) => code.parse().map_or("stops", ErrorCode::id),
+            _ => "stops",
+        },
         SignerResponse::WitnessConflict { .. } => "witness conflict",
         SignerResponse::Unavailable { .. } => "unavailable",
         _ => "accepted",

@@ -100,7 +100,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
     let away = SignerResponse::Unavailable { reason: "no token".to_owned() };
     assert_eq!(stop_after_response(A, away), Stop::Wait(format!("signer {A}: no token")));
     for response in [
-        SignerResponse::Corrupt { reason: "a wrong proof".to_owned(), culprit: Some(B) },
+        SignerResponse::Corrupt { reason: "a wrong proof".into(), culprit: Some(B) },
         SignerResponse::Confirmed { confirmed: confirmed(B) },
         SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },
     ] {

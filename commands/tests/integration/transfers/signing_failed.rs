@@ -59,12 +59,12 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
     let reason = || "reason".to_owned();
     let unavailable = SignerResponse::Unavailable { reason: reason() };
     assert_eq!(signer_failure(A, unavailable), SignerFailure::Unavailable(reason()));
-    let corrupt_disk = SignerResponse::Corrupt { reason: reason(), culprit: None };
+    let corrupt_disk = SignerResponse::Corrupt { reason: reason().into(), culprit: None };
     assert!(
         matches!(signer_failure(A, corrupt_disk), SignerFailure::Unavailable(_)),
         "a corrupt disk proves nothing"
     );
-    let corrupt = SignerResponse::Corrupt { reason: reason(), culprit: Some(B) };
+    let corrupt = SignerResponse::Corrupt { reason: reason().into(), culprit: Some(B) };
     let cheated = SignerFailure::Cheated { reason: reason(), culprit: Some(B) };
     assert_eq!(signer_failure(A, corrupt), cheated);
     let signer = A;

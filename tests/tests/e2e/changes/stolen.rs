@@ -80,7 +80,7 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     strongroom.signers[1].start();
     let transfer = strongroom.desk.start_withdrawal(&payment);
     let participant = strongroom.signers[1].id.clone();
-    let waiting = strongroom.desk.waits_for(&transfer, "can't use this signer's key share");
+    let waiting = strongroom.desk.waits_for(&transfer, "key share is unusable");
     assert!(text(&waiting["transaction"], "state_reason").contains(&participant), "{waiting}");
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");

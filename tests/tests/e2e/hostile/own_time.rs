@@ -91,8 +91,9 @@ fn the_cooling_off_of_any_counts_for_every_address() {
     cluster.ledger.wait(HOUR_S + 60);
     let transfer = attempted(&mut cluster, &wallet, &stranger);
     cluster.ledger.now = clock();
-    let response = format!("{:?}", cluster.reader(0).commit(transfer, 1));
-    assert!(response.contains("this signer received the destination late"), "{response}");
+    let response = cluster.reader(0).commit(transfer, 1);
+    let SignerResponse::Refused(refusal) = &response else { panic!("{response:?}") };
+    assert_eq!(refusal.reason.code(), "signer_saw_destination_late");
 }
 
 /// Two payments that the limit of an hour allows, because two hours are between them. The hour in which a window

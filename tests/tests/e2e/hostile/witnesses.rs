@@ -79,7 +79,7 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     for request in [shown, commit(stolen, 1), second.cosign(size)] {
         let response = link.ask(&request);
         let SignerResponse::Corrupt { reason, .. } = &response else { panic!("{response:?}") };
-        assert!(reason.contains("fork"), "{reason}");
+        assert_eq!(reason.code(), "signer_log_forked", "{reason}");
         assert_response("witness-fork-that-most-have-not-seen", &response);
     }
     // Signer 1 needs an operator, but the other participants of the same key can pay.

@@ -8,8 +8,8 @@ mod rounds;
 mod story;
 mod tests;
 
-use strongroom_domain::ErrorCode;
 use strongroom_domain::protocol::SignerResponse;
+use strongroom_domain::{ErrorCode, reason::IntoReasonParam as _};
 
 /// What a signer must do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -79,7 +79,7 @@ pub(super) fn assert_response(id: &str, response: &SignerResponse) {
     let fits = match (expected(id), response) {
         (Expected::Refused(code), SignerResponse::Refused(refusal)) => refusal.code == code,
         (Expected::Stops(code), SignerResponse::Corrupt { reason, .. }) => {
-            reason.contains(code.id())
+            reason.param("error_code") == Some(&code.into_param())
         }
         (Expected::Corrupt, SignerResponse::Corrupt { .. }) => true,
         _ => false,

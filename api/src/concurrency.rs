@@ -60,7 +60,7 @@ impl ConcurrencyLimiter {
     }
 
     /// Fails only if the owner has a quarter of the slots. Even if all are taken, users must be
-    /// able to stop payments.
+    /// able to stop transfers.
     pub(crate) fn take_with_priority(&self, owner: SlotOwner) -> Result<Slot, Failure> {
         self.add(&mut self.taken(), owner)
     }

@@ -228,7 +228,7 @@ pub struct Limits {
     pub in_flight: usize,
     /// The most requests per second of a user or service account. Default: 2000.
     pub requests_per_second: NonZeroU32,
-    /// The most accounts, addresses, payments, proposals and other things that a user, token or service account can create in a
+    /// The most accounts, addresses, withdrawals, proposals and other things that a user, token or service account can create in a
     /// day. Signers keep all of them in memory. Default: 1 000 000.
     pub created_per_day: NonZeroU32,
     /// The same for a token that is limited to some clients. Default: 1000.

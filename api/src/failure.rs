@@ -58,7 +58,7 @@ pub enum Failure {
     RequestSignature(&'static str),
     /// The caller has created too much within a day.
     #[error(
-        "this caller can create {per_day} accounts, addresses, payments and other things a day: try again in \
+        "this caller can create {per_day} accounts, addresses, withdrawals and other things a day: try again in \
          {seconds} s. The operator can raise `{setting}` in `[limits]` of strongroom.toml"
     )]
     QuotaExceeded { per_day: NonZeroU32, setting: &'static str, seconds: u64 },

@@ -23,7 +23,7 @@ pub struct CliArguments {
 enum Command {
     /// Show a proposal, and sign your vote.
     Approve(Approve),
-    /// Create and replace wallets, ask for payments, and export descriptors of multisig wallets.
+    /// Create and replace wallets, ask for withdrawals, and export descriptors of multisig wallets.
     Wallet(WithUserConfig<WalletCommand>),
     /// Show what the institution's own Lightning node can pay, and open and close its channels.
     Lightning(WithUserConfig<LightningCommand>),

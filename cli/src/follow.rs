@@ -412,7 +412,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
 fn is_ordered_call(proposed: Option<&Call>, ordered: Option<&RequestedCall>) -> bool {
     let Some(Call { function, values }) = proposed else { return ordered.is_none() };
     let Some(RequestedCall { function: ordered_function, values: ordered_values }) = ordered else {
-        // This function sends the same bytes as a plain payment.
+        // This function sends the same bytes as a plain transfer.
         return function.as_str() == Function::RECEIVE;
     };
     // The server adds the checksum to addresses, which changes the case of their letters.

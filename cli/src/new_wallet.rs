@@ -1,5 +1,5 @@
 //! `strongroom wallet new` and `wallet pay`: the shortest way to a deposit address and to a withdrawal. They send the
-//! same requests as any other caller, so users still approve the key and each payment.
+//! same requests as any other caller, so users still approve the key and each withdrawal.
 
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
@@ -166,7 +166,7 @@ impl WalletPay {
         let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
         let asset: Asset = field(&account, "/account/asset")?;
-        // A payment of coins needs no right to read the policy.
+        // A withdrawal of coins needs no right to read the policy.
         let (decimals, call) = if asset.is_native() && self.call.is_none() {
             (asset.network().decimals(), None)
         } else {
@@ -179,7 +179,7 @@ impl WalletPay {
             "destination": self.destination, "call": call,
         });
         let response = server.post("/transactions", &request).await?;
-        // If compliance must clear the payment first, there is no proposal yet.
+        // If compliance must clear the withdrawal first, there is no proposal yet.
         if let Ok(proposal) = field(&response, "/proposal") {
             say.text(&ask_to_approve(proposal))?;
         }

@@ -92,7 +92,7 @@ pub(super) fn summary(text: &str) -> Markup {
     markup(&Lines { runs: runs.collect() })
 }
 
-/// The lines of a payment that only its exact text has. `approval-message.js` has the same list, and requires all other lines.
+/// The lines of a withdrawal that only its exact text has. `approval-message.js` has the same list, and requires all other lines.
 const FOLDED: &[&str] = &[
     "Invoice text",
     "Fee account",
@@ -104,7 +104,7 @@ const FOLDED: &[&str] = &[
     "Unusual",
 ];
 
-/// The lines of a payment that an approver sees without opening its exact text.
+/// The lines of a withdrawal that an approver sees without opening its exact text.
 pub(super) struct PaymentFacts {
     pub(super) amount: PaymentFact,
     pub(super) to: PaymentFact,
@@ -179,7 +179,7 @@ impl PaymentFacts {
         self.others.iter().any(|fact| fact.name == "Calls")
     }
 
-    /// `None` if the approval message isn't about a payment.
+    /// `None` if the approval message isn't about a withdrawal.
     pub(super) fn read(text: &str) -> Option<Self> {
         let lines = request_lines(text);
         if lines.first()?.name != "PAY" {

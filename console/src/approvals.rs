@@ -84,7 +84,7 @@ fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
 pub(super) fn unusual(proposal: &Row) -> String {
     let facts = proposed_transfer(proposal).map(|transfer| transfer.unusual).unwrap_or_default();
     let words = facts.iter().map(|fact| match fact {
-        TransferAnomaly::FirstPayment => "first payment there",
+        TransferAnomaly::FirstPayment => "first withdrawal there",
         TransferAnomaly::LargestAmount { .. } => "largest so far",
         TransferAnomaly::UnknownAmounts => "earlier amounts unknown",
         TransferAnomaly::NewDestination { .. } => "new address",
@@ -214,7 +214,7 @@ struct Approval<'a> {
     /// `approve` or `reject` if this user has voted and can't do so again. Otherwise it is empty.
     my_vote: String,
     queue: ApproverQueue<'a>,
-    /// `None` unless it is an open payment. Otherwise the page shows the approval message's summary.
+    /// `None` unless it is an open withdrawal. Otherwise the page shows the approval message's summary.
     facts: Option<PaymentFacts>,
     /// The client's other withdrawals.
     earlier: Option<Vec<Row>>,
@@ -240,7 +240,7 @@ struct Approval<'a> {
 )]
 struct VoteObject {
     amount: Option<Markup>,
-    /// The name of a payment's destination, or the title of another proposal.
+    /// The name of a withdrawal's destination, or the title of another proposal.
     name: String,
 }
 

@@ -23,13 +23,13 @@ pub(super) fn facts(context: &PageContext, call: &Call, network: Network) -> Mar
     markup(&CallFacts { call, values: call.readable_values(network, &context.tokens) })
 }
 
-/// The [`facts`] of a transfer's row. Empty for a payment.
+/// The [`facts`] of a transfer's row. Empty for a withdrawal.
 pub(super) fn transfer_facts(context: &PageContext, row: &Row) -> Markup {
     let call = row.read("call").ok().zip(row.read("network").ok());
     call.map_or_else(|| plain(""), |(call, network)| facts(context, &call, network))
 }
 
-/// The words before the name of a transfer's destination, such as `call mint of`. `None` for a payment.
+/// The words before the name of a transfer's destination, such as `call mint of`. `None` for a withdrawal.
 pub(super) fn action(row: &Row) -> Option<String> {
     let Call { function, .. } = row.read("call").ok()?;
     if row.get("allows").is_null() {

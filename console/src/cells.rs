@@ -61,7 +61,7 @@ impl PageContext {
         Ok(self.value(row.read(column)?, row.read("asset")?))
     }
 
-    /// The asset of a payment, and the current value of its amount.
+    /// The asset of a withdrawal, and the current value of its amount.
     pub(super) fn asset_and_value(&self, row: &Row) -> Result<String, Failure> {
         Ok(asset_and_value(self, row.read("amount")?, row.read("asset")?))
     }

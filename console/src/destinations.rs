@@ -136,7 +136,7 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
     }
 }
 
-/// The scopes of the rules with this effect that can apply to a payment to the destination.
+/// The scopes of the rules with this effect that can apply to a withdrawal to the destination.
 fn scopes<'a>(
     policy: &'a Policy,
     effect: &RuleEffect,
@@ -152,7 +152,7 @@ fn scopes<'a>(
     rules.map(|rule| &rule.scope).filter(can_apply).collect()
 }
 
-/// Says whose payments these scopes contain.
+/// Says whose withdrawals these scopes contain.
 fn clients(context: &PageContext, scopes: &[&Scope]) -> String {
     let mut names = BTreeSet::new();
     for scope in scopes {

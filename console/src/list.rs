@@ -38,7 +38,7 @@ pub(super) enum ListFilter {
 }
 
 impl ListFilter {
-    /// The usual orders of payments.
+    /// The usual orders of withdrawals.
     pub(super) const ORDER: Self = Self::Choice(
         "sort",
         &[("newest", "Newest first"), ("oldest", "Oldest first"), ("value", "Largest first")],

@@ -304,7 +304,7 @@ pub(super) fn destination_form(
     earlier: &str,
     refused: Option<&PolicyEdit>,
 ) -> Markup {
-    // On other networks no payment would become final.
+    // On other networks no withdrawal would become final.
     let networks = policy.confirmations.keys().copied().collect();
     let mut form = DestinationForm { earlier, networks, chosen: None, name: "", address: "" };
     if let Some(PolicyEdit::AddDestination { name, network, address }) = refused {

@@ -35,7 +35,7 @@ const ROLES: [(Role, &str, &str); 9] = [
     (Role::Initiator, "request", "Ask for withdrawals and changes"),
     (Role::Approver, "approve", "Vote for the groups below"),
     (Role::Officer, "freeze", "Stop withdrawals at once, but release nothing"),
-    (Role::Compliance, "decide for compliance", "About held payments and clients"),
+    (Role::Compliance, "decide for compliance", "About held withdrawals and clients"),
     (Role::KeyCustodian, "keep keys", "Take part in making keys and backups"),
     (Role::Auditor, "audit", "Read everything, also proofs"),
     (Role::Regulator, "supervise", "Read what a supervisor may read"),

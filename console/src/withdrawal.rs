@@ -38,7 +38,7 @@ struct Withdrawal<'a> {
     can_cancel: bool,
 }
 
-/// A step of a payment's timeline, for `steps.html`.
+/// A step of a withdrawal's timeline, for `steps.html`.
 pub(super) struct Step {
     pub(super) tone: Tone,
     pub(super) title: String,
@@ -75,7 +75,7 @@ struct RefusedTransaction {
     lines: Vec<ComparisonLine>,
 }
 
-/// One fact about a payment. `None` if it wasn't approved, or if the transaction doesn't have it.
+/// One fact about a withdrawal. `None` if it wasn't approved, or if the transaction doesn't have it.
 struct ComparisonLine {
     what: &'static str,
     class: &'static str,
@@ -194,7 +194,7 @@ fn progress(row: &Row) -> String {
     }
 }
 
-/// Leaves the amount out, so that a user can't repeat a payment with two clicks.
+/// Leaves the amount out, so that a user can't repeat a withdrawal with two clicks.
 fn repeat_link(row: &Row) -> String {
     let parameters = ["account", "wallet", "destination"]
         .map(|column| format!("{column}={}", encoded(row.text(column))));

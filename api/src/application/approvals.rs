@@ -79,7 +79,7 @@ fn for_compliance_officers() -> Vec<Operation> {
             .says(
                 "Records a vote that a compliance officer has signed at the compliance server.",
                 "Only the compliance server can send it, and only about clearing or holding a \
-                 payment. It can't sign for an officer.",
+                 withdrawal. It can't sign for an officer.",
             )
             .roles(&[Role::Compliance]),
         post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)
@@ -218,7 +218,7 @@ pub(super) fn either_evidence(
 }
 
 /// Refuses what the compliance server may not pass on. If it is stolen, it can make an officer's passkey sign any text.
-/// So such a signature must not approve a payment, a policy or a change of users.
+/// So such a signature must not approve a withdrawal, a policy or a change of users.
 fn check_relayed(
     state: &State,
     sender: UserId,
@@ -234,7 +234,7 @@ fn check_relayed(
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.service_accounts.contains_key(&sender) || is_about_other || is_unknown {
         let reason = "only the compliance server passes votes on, and only about clearing or \
-                      holding a payment";
+                      holding a withdrawal";
         return Err(Refusal::new(ErrorCode::RoleMissing, reason));
     }
     governance.may(officer, &[Role::Compliance])

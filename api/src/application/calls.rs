@@ -8,7 +8,7 @@ use strongroom_domain::{
 };
 
 /// Returns the call of a request. One that names no function calls `receive()` if it pays native coins to a contract
-/// that has it. Otherwise it is a plain payment.
+/// that has it. Otherwise it is a plain transfer.
 pub(super) fn complete(
     state: &State,
     requested: Option<&RequestedCall>,

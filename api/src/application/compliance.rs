@@ -52,7 +52,7 @@ fn from_compliance_server() -> Vec<Operation> {
         post("record-list", "/api/v1/lists", Application::read_list)
             .says(
                 "Records what the compliance server read of a sanctions list.",
-                "The compliance server must have signed it. From then on, payments to the \
+                "The compliance server must have signed it. From then on, withdrawals to the \
                 listed addresses are refused.",
             )
             .roles(&[Role::Compliance])

@@ -351,7 +351,7 @@ const PAYMENT_COLUMNS: &[Column] = &[
     Column::amount("amount", "How much is paid."),
 ];
 
-/// Reads the intent from a transfer's row, because the data of a call means nothing without it. `None` for a payment.
+/// Reads the intent from a transfer's row, because the data of a call means nothing without it. `None` for a withdrawal.
 fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
     let Some(call) = transfer.read("call")? else { return Ok(None) };
     Ok(Some(Intent {

@@ -108,7 +108,7 @@ struct Medium {
     /// recorded offline session.
     after: Option<u64>,
     /// Whether it has little room, such as QR codes. Then it has only the checkpoints that matter for
-    /// open payments.
+    /// open withdrawals.
     small: Option<bool>,
 }
 
@@ -187,7 +187,7 @@ fn greatest_overlap(state: &State, signer: SignerId) -> u16 {
     keys.map(|(id, _)| state.overlap(*id)).max().unwrap_or(1)
 }
 
-/// When open payments with a time lock were approved, in seconds since 1970.
+/// When open withdrawals with a time lock were approved, in seconds since 1970.
 fn approval_times(state: &State) -> Vec<u64> {
     let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));
     let time_locked = open.filter_map(Transfer::request).filter(|request| request.delay_s > 0);
@@ -198,7 +198,7 @@ fn approval_times(state: &State) -> Vec<u64> {
         .collect()
 }
 
-/// Keeps the first checkpoint after each approval, because signers measure the payment's time lock from it. Also keeps
+/// Keeps the first checkpoint after each approval, because signers measure the withdrawal's time lock from it. Also keeps
 /// all of the newest size: there can be several, which together have the newest cosignature of each witness.
 fn needed_checkpoints(
     checkpoints: &[Arc<CosignedCheckpoint>],

@@ -28,7 +28,7 @@ struct DailyQuota {
     /// The name in `[limits]`.
     setting: &'static str,
     /// Each token counts by itself, so that a stolen one doesn't stop its user's others. So do freezes (`true`),
-    /// because an officer must be able to stop payments after anything else.
+    /// because an officer must be able to stop transfers after anything else.
     callers: DefaultKeyedRateLimiter<(UserId, Option<ApiTokenId>, bool)>,
 }
 

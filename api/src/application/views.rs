@@ -769,7 +769,7 @@ views! {
     }
     /// Something that stops withdrawals now.
     Interruption {
-        /// What it stops: every payment, or those of a wallet, a client or a destination.
+        /// What it stops: every transfer, or those of a wallet, a client or a destination.
         covers: String,
         /// What users call the wallet, client or destination.
         label: Option<String>,

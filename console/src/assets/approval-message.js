@@ -6,9 +6,9 @@ const HIDDEN = /(?![\n ])[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}\u2800\ufff
 const unquoted = (label) => label.replace(/^"(.*)"$/, "$1");
 const squeezed = (text) => text.replace(/\s+/g, "");
 
-// The lines of a payment that only its exact text has, as in `approval_message.rs`. Every other line must be on the page.
+// The lines of a withdrawal that only its exact text has, as in `approval_message.rs`. Every other line must be on the page.
 const FOLDED = ["Invoice text", "Fee account", "From wallet", "For account", "Ordered on", "Transfer", "Rules passed", "Unusual"];
-// What is requested begins in this line, and a payment's values begin in this column.
+// What is requested begins in this line, and a withdrawal's values begin in this column.
 const FIRST_LINE = 5;
 const VALUE_COLUMN = 14;
 
@@ -28,7 +28,7 @@ function isVisible(element) {
   });
 }
 
-/// What the page must show for a line of a payment: amounts without last zeros and bracket, the client without its id, times to the minute.
+/// What the page must show for a line of a withdrawal: amounts without last zeros and bracket, the client without its id, times to the minute.
 function shortened(name, value) {
   if (name === "UNUSUAL") return value.replace(/ only since (\S{10})T(\d\d:\d\d)\S*$/, " only since $1 $2 UTC");
   if (name === "Of client") return unquoted(value.replace(/^.*?, known as /, ""));
@@ -41,14 +41,14 @@ function shortened(name, value) {
   return `${whole.replace(/\B(?=(\d{3})+$)/g, ",")}${fraction && "."}${fraction} ${unit.join(" ")}`;
 }
 
-/// The name and the value in a line of a payment. A call's values are indented, and their names can be longer than the column.
+/// The name and the value in a line of a withdrawal. A call's values are indented, and their names can be longer than the column.
 function readLine(line) {
   const [, name, value] = /^  (\w+): +(.*)$/.exec(line) ?? [];
   if (name) return { name: `{${name}}`, value };
   return { name: line.slice(0, VALUE_COLUMN).trim().replace(/:$/, ""), value: line.slice(VALUE_COLUMN).trimStart() };
 }
 
-/// A payment's text may be folded. So the text says which facts the page must have, and the page has no say in it.
+/// A withdrawal's text may be folded. So the text says which facts the page must have, and the page has no say in it.
 function checkPayment(lines, facts) {
   const values = new Map();
   for (let number = FIRST_LINE; lines[number]; number++) {

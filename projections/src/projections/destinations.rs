@@ -27,11 +27,11 @@ pub static DESTINATIONS: Projection = Projection {
         .found_by(Lookup::Part),
         Column::boolean("listed", "Whether the policy in force lists the address.").filterable(),
         Column::time("added_at", "When the address last came onto the policy's list.").optional(),
-        Column::integer("payment_count", "How many payments to the address are confirmed."),
+        Column::integer("payment_count", "How many withdrawals to the address are confirmed."),
         Column::json(
             "paid",
             r#"{"litecoin-regtest/ltc":"1000000"}"#,
-            "How much of each asset arrived by these payments.",
+            "How much of each asset arrived by these withdrawals.",
         ),
         Column::json(
             "calls",

@@ -20,7 +20,7 @@ pub static SCREENINGS: Projection = Projection {
         Column::id("deposit", "The deposit that the result is about.").filterable().optional(),
         Column::address(
             "address",
-            "The address, if the result is about all payments of one client there.",
+            "The address, if the result is about all of one client's transfers with it.",
         )
         .filterable()
         .optional(),

@@ -137,5 +137,5 @@ pub(super) async fn add(
 
 fn payment(officer: &Officer, id: &str) -> Result<ScreeningSubject, Failure> {
     let about = officer.site.custody.read(|state| open_payment(state, id));
-    about.ok_or_else(|| Failure::NotFound { what: "open payment", id: id.to_owned() })
+    about.ok_or_else(|| Failure::NotFound { what: "open transfer", id: id.to_owned() })
 }

@@ -297,7 +297,7 @@ pub(super) async fn page(
         approver: reader,
         passkeys: (!keys.is_empty()).then(|| Value::from(keys).to_string()),
     };
-    Ok(officer.page("Decide about a payment", &page, "To decide").into_response())
+    Ok(officer.page("Decide about a transfer", &page, "To decide").into_response())
 }
 
 /// What the first officer has filled in.
@@ -362,7 +362,7 @@ pub(super) async fn decide(
     Path(id): Path<String>,
     Json(form): Json<DecisionForm>,
 ) -> Result<Json<Value>, Problem> {
-    let decided = || Failure::NotFound { what: "payment that waits for officers", id: id.clone() };
+    let decided = || Failure::NotFound { what: "transfer that waits for officers", id: id.clone() };
     let payment = find_payment(&officer, &id).ok_or_else(decided)?;
     if form.reason.trim().is_empty() {
         return Err(Failure::Malformed("write a reason".to_owned()).into());

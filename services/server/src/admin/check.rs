@@ -42,13 +42,13 @@ struct Checklist<'a, 'b> {
 }
 
 impl Checklist<'_, '_> {
-    /// Payments need this.
+    /// Transfers need this.
     fn require(&mut self, subject: &str, result: Result<String>) -> Result<()> {
         self.failures += u32::from(result.is_err());
         self.print(subject, result, "FAILED")
     }
 
-    /// Payments work without this.
+    /// Transfers work without this.
     fn advise(&mut self, subject: &str, result: Result<String>) -> Result<()> {
         self.print(subject, result, "warning")
     }

@@ -8,7 +8,7 @@
 use super::{Case, Group, group};
 
 pub(super) const GROUPS: &[Group] = &[
-    group! { "utxos", "An approved payment from UTXOs, whose transaction does something else":
+    group! { "utxos", "An approved withdrawal from UTXOs, whose transaction does something else":
         "utxos-one-output-more" => Refused(SignerIntentMismatch), "one output more";
         "utxos-two-outputs-of-change" => Refused(SignerIntentMismatch), "two outputs of change";
         "utxos-unknown-script" => Refused(SignerIntentMismatch), "an output with an unknown script";
@@ -32,7 +32,7 @@ pub(super) const GROUPS: &[Group] = &[
         "utxos-something-after-end" => Refused(SignerIntentMismatch), "something after the end";
         "utxos-no-transaction-at-all" => Refused(SignerIntentMismatch), "no transaction at all";
     },
-    group! { "account", "An approved payment from an account, whose transaction does something else":
+    group! { "account", "An approved withdrawal from an account, whose transaction does something else":
         "account-another-chain-id" => Refused(SignerIntentMismatch), "another chain id";
         "account-no-chain-id" => Refused(SignerIntentMismatch), "no chain id";
         "account-another-account-nonce" => Refused(SignerIntentMismatch), "another account nonce";
@@ -85,8 +85,8 @@ pub(super) const GROUPS: &[Group] = &[
         "nonce-fee-above-max-fee" => Refused(SignerIntentMismatch), "a fee above the max fee";
     },
     group! { "cancel", "What is called a cancellation and is none":
-        "cancel-without-quorum" => Stops(TransferState), "a cancellation of a signed payment that no quorum asked for";
-        "cancel-and-pay-again-from-another-utxo" => Stops(Cancellation), "the account's next payment, which is valid without the cancellation";
+        "cancel-without-quorum" => Stops(TransferState), "a cancellation of a signed withdrawal that no quorum asked for";
+        "cancel-and-pay-again-from-another-utxo" => Stops(Cancellation), "the account's next withdrawal, which is valid without the cancellation";
         "cancel-that-pays" => Refused(SignerIntentMismatch), "a cancellation that pays";
         "cancel-to-stranger" => Refused(SignerIntentMismatch), "a cancellation to a stranger";
         "cancel-with-another-account-nonce" => Refused(SignerIntentMismatch), "a cancellation with another account nonce";
@@ -94,7 +94,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cancel-above-max-fee" => Refused(SignerIntentMismatch), "a cancellation above the max fee";
         "cancel-that-costs-something-else-than-stated" => Refused(SignerIntentMismatch), "a cancellation that costs something else than stated";
     },
-    group! { "cosigners", "An approved payment of a multisig wallet, whose transaction does something else, or is asked for otherwise":
+    group! { "cosigners", "An approved withdrawal of a multisig wallet, whose transaction does something else, or is asked for otherwise":
         "cosigners-another-destination" => Refused(SignerIntentMismatch), "another destination";
         "cosigners-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
         "cosigners-smaller-amount" => Refused(SignerIntentMismatch), "a smaller amount";
@@ -128,7 +128,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-utxo-of-another-transfer" => Refused(SignerIntentMismatch), "a UTXO more, which another transfer spends";
         "cosigners-transaction-of-a-shared-wallet-for-one-key" => Refused(SignerIntentMismatch), "a multisig transaction for a wallet of one key";
     },
-    group! { "batch", "A batch of approved payments that does something else, or pays one twice":
+    group! { "batch", "A batch of approved withdrawals that does something else, or pays one twice":
         "batch-pays-a-stranger" => Refused(SignerIntentMismatch), "a stranger instead of a member's payee";
         "batch-pays-one-of-two-equal-members" => Refused(SignerIntentMismatch), "one output for two members with the same address and amount";
         "batch-moves-money-between-members" => Refused(SignerIntentMismatch), "the right sum, divided otherwise";
@@ -150,7 +150,7 @@ pub(super) const GROUPS: &[Group] = &[
         "call-another-contract" => Refused(SignerIntentMismatch), "the same call data for another contract";
         "call-with-native-amount" => Refused(SignerIntentMismatch), "a native amount that is sent along";
         "call-with-more-data" => Refused(SignerIntentMismatch), "more bytes after the arguments";
-        "call-as-plain-payment" => Refused(SignerIntentMismatch), "a plain payment of the tokens to the contract";
+        "call-as-plain-payment" => Refused(SignerIntentMismatch), "a plain transfer of the tokens to the contract";
         "call-grant-unlimited" => Refused(SignerIntentMismatch), "a grant whose bytes allow any amount";
         "call-grant-to-a-stranger" => Refused(SignerIntentMismatch), "a grant whose bytes name another spender";
         "call-grant-of-another-token" => Refused(SignerIntentMismatch), "a grant whose bytes go to another token's contract";

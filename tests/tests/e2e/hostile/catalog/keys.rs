@@ -60,7 +60,7 @@ pub(super) const GROUPS: &[Group] = &[
         "ed25519-proof-own-commitment-altered" => Refused(SignerProtocol), "its own commitment altered";
         "ed25519-proof-of-another-session" => Refused(SignerProtocol), "a session that another took the place of";
         "ed25519-proof-share-altered" => Refused(SignerProtocol), "a partial signature altered on the way, in a round after the last";
-        "ed25519-payment" => Refused(SignerLogBehind), "a payment that the log does not know";
+        "ed25519-payment" => Refused(SignerLogBehind), "a withdrawal that the log does not know";
     },
     group! { "taproot", "Rounds of FROST on secp256k1 (Taproot)":
         "taproot-round-that-log-does-not-show" => Refused(SignerLogBehind), "a round of a ceremony before the log shows the one before";
@@ -103,7 +103,7 @@ pub(super) const GROUPS: &[Group] = &[
         "proof-others-commitment-alone" => Refused(SignerProtocol), "others commitment alone";
         "proof-commitment-of-a-stranger" => Refused(SignerProtocol), "commitment of a stranger";
         "proof-nonce-again" => Refused(SignerProtocol), "nonce again";
-        "proof-session-for-a-payment" => Refused(SignerProtocol), "session for a payment";
+        "proof-session-for-a-payment" => Refused(SignerProtocol), "session for a transfer";
         "proof-of-shares-that-have-proven-themselves" => Refused(SignerKey), "of shares that have proven themselves";
         "proof-of-a-quarantined-key" => Refused(SignerKey), "of a quarantined key";
     },

@@ -15,7 +15,7 @@ pub(super) const GROUPS: &[Group] = &[
         "vote-approval-from-outside-group" => Stops(ApproverNotInGroup), "an approval from outside the group";
         "vote-initiators-own-approval" => Stops(MakerChecker), "the initiator's own approval";
         "vote-approval-of-another-proposal" => Stops(ApprovalSignature), "an approval of another proposal";
-        "vote-approval-of-failed-transfer" => Stops(ApprovalSignature), "the approval of a transfer that failed, for the same payment asked for again";
+        "vote-approval-of-failed-transfer" => Stops(ApprovalSignature), "the approval of a transfer that failed, for the same withdrawal asked for again";
         "vote-approval-after-its-end" => Stops(ProposalExpiry), "an approval dated after the end of its question";
         "vote-approval-by-initiator-under-other-name" => Stops(ApprovalSignature), "an approval that another approver signed, under the initiator's name";
         "vote-no-counted-as-yes" => Stops(ApprovalSignature), "a no counted as a yes";
@@ -29,7 +29,7 @@ pub(super) const GROUPS: &[Group] = &[
     group! { "power", "Powers that nobody gave":
         "power-policy-that-no-quorum-set" => Stops(ProposalNotOpen), "a policy that no quorum set";
         "power-policy-set-by-one-of-two" => Stops(PolicyDelay), "a policy set by one of two";
-        "power-policy-of-lone-approvers" => Stops(LogUnlawful), "a payment that one approver is asked about, because a policy asks no more";
+        "power-policy-of-lone-approvers" => Stops(LogUnlawful), "a withdrawal that one approver is asked about, because a policy asks no more";
         "power-another-policy-than-approved-one" => Stops(LogUnlawful), "another policy than the approved one";
         "power-second-genesis" => Stops(GovernanceState), "a second genesis entry";
         "power-key-confirmed-by-forger" => Stops(CeremonySignature), "a key confirmed by a forger";
@@ -43,7 +43,7 @@ pub(super) const GROUPS: &[Group] = &[
         "power-utxos-that-another-transfer-has" => Stops(WalletReserved), "UTXOs that another transfer has";
         "power-failed-transfer-that-keeps-its-hold" => Stops(LogUnlawful), "a failed transfer that keeps its hold";
         "power-signed-transaction-that-is-none" => Stops(SignerIntentMismatch), "an attempt that is said to be signed, and is not";
-        "power-change-that-no-transaction-returned" => Stops(SignerIntentMismatch), "change of a confirmed payment, which its transaction did not return";
+        "power-change-that-no-transaction-returned" => Stops(SignerIntentMismatch), "change of a confirmed withdrawal, which its transaction did not return";
         "power-strangers-address-as-a-clients" => Stops(SignerAddress), "a stranger's address as a client's, whose payments would count as deposits";
         "power-strangers-address-for-change" => Stops(SignerAddress), "a stranger's address for a wallet's change";
         "power-address-of-another-path" => Stops(SignerAddress), "a wallet's address with the path of another one";
@@ -73,19 +73,19 @@ pub(super) const GROUPS: &[Group] = &[
         "message-book-transfer-without-account" => Stops(ApprovalSignature), "an approval of a book transfer with eleven accounts, over a message that omits a recipient";
     },
     group! { "rule", "A policy of rules, users and signers, loosened by nobody's quorum":
-        "rule-attempt-before-its-time-lock" => Stops(TimeLock), "an attempt before the time lock of its payment is over";
+        "rule-attempt-before-its-time-lock" => Stops(TimeLock), "an attempt before the time lock of its withdrawal is over";
         "rule-time-lock-told-of-late" => Refused(TimeLock), "an approval held back until the log's time lock is over";
         "rule-time-lock-told-of-late-after-restart" => Refused(TimeLock), "the same, and the signer killed and asked again";
-        "rule-limit-split-in-three" => Stops(LogUnlawful), "a payment above a daily limit, split in three";
-        "rule-limit-by-race-of-two" => Stops(LogUnlawful), "two payments up to a daily limit, asked for at the same moment";
-        "rule-limit-by-dating-ahead" => Refused(SignerClock), "a payment above a daily limit, dated tomorrow";
+        "rule-limit-split-in-three" => Stops(LogUnlawful), "a withdrawal above a daily limit, split in three";
+        "rule-limit-by-race-of-two" => Stops(LogUnlawful), "two withdrawals up to a daily limit, asked for at the same moment";
+        "rule-limit-by-dating-ahead" => Refused(SignerClock), "a withdrawal above a daily limit, dated tomorrow";
         "rule-tightening-that-adds-destination" => Stops(PolicyTightens), "an officer's tightening that changes a destination";
         "rule-tightening-that-drops-limit" => Stops(PolicyTightens), "an officer's tightening that drops a limit";
         "rule-tightening-that-asks-one" => Stops(PolicyTightens), "an officer's tightening that asks one user in place of two";
         "rule-tightening-by-no-officer" => Stops(RoleMissing), "a tightening by a user who is not a security officer";
         "rule-rights-that-nobody-gave" => Stops(LogUnlawful), "a new approver that one of two agreed to";
         "rule-freeze-lifted-by-server" => Stops(LogUnlawful), "a freeze lifted without approval";
-        "rule-destination-frozen-since" => Refused(Frozen), "an approved payment to a destination that was frozen since";
+        "rule-destination-frozen-since" => Refused(Frozen), "an approved withdrawal to a destination that was frozen since";
         "rule-quarantine-by-no-officer" => Stops(RoleMissing), "a signer quarantined by a user who is not a security officer";
         "rule-quarantine-twice" => Stops(SignerState), "a signer quarantined twice";
         "rule-report-a-minute-old" => Stops(ReportTime), "a signer's report of its build that is a minute old";
@@ -95,10 +95,10 @@ pub(super) const GROUPS: &[Group] = &[
         "rule-release-of-signer-by-server" => Stops(LogUnlawful), "a quarantined signer released without approval";
         "rule-attempt-by-quarantined-signer" => Stops(SignerQuarantined), "an attempt that names a quarantined signer";
         "rule-attempt-with-signer-quarantined-since" => Refused(SignerQuarantined), "an attempt one of whose signers was quarantined since";
-        "rule-approver-removed-since" => Refused(SignerQuorum), "a payment one of whose two approvers was removed since";
+        "rule-approver-removed-since" => Refused(SignerQuorum), "a withdrawal one of whose two approvers was removed since";
         "rule-approval-by-removed-user" => Stops(RoleMissing), "an approval by a user who was removed, dated after it";
     },
-    group! { "intent", "A payment written once more after it was approved":
+    group! { "intent", "A withdrawal written once more after it was approved":
         "intent-amount" => Stops(IdTaken), "with another amount";
         "intent-destination" => Stops(IdTaken), "with another destination";
         "intent-max-fee" => Stops(IdTaken), "with another max fee";
@@ -112,24 +112,24 @@ pub(super) const GROUPS: &[Group] = &[
     },
     group! { "screening", "What compliance never said, or has said since, and the custody server forges or withholds":
         "screening-with-strangers-signature" => Stops(ScreeningInvalid), "a screening result with a stranger's signature";
-        "screening-of-smaller-payment" => Stops(ScreeningInvalid), "the screening result of a smaller payment with the same id";
-        "screening-again-after-refusal" => Stops(ScreeningInvalid), "an earlier screening result once more, after compliance refused the payment";
+        "screening-of-smaller-payment" => Stops(ScreeningInvalid), "the screening result of a smaller withdrawal with the same id";
+        "screening-again-after-refusal" => Stops(ScreeningInvalid), "an earlier screening result once more, after compliance refused the withdrawal";
         "screening-that-counts-for-longer" => Stops(ScreeningInvalid), "a screening result that counts for longer than the compliance server said";
         "screening-by-officers-who-were-not-asked" => Stops(ScreeningInvalid), "a screening result by compliance officers who were not asked";
-        "screening-without-responses" => Stops(ScreeningMissing), "a payment that users are asked about before compliance has responded";
+        "screening-without-responses" => Stops(ScreeningMissing), "a withdrawal that users are asked about before compliance has responded";
         "screening-deposit-credited-unchecked" => Stops(LogUnlawful), "a deposit credited before it was screened";
         "screening-list-without-entry-before" => Stops(ListInvalid), "a sanctions list, without the entry before that names an address";
         "screening-list-without-address" => Stops(ScreeningInvalid), "a sanctions list without an address that the compliance server read in it";
-        "screening-payment-to-listed-address" => Stops(DestinationListed), "a new payment to an address on a sanctions list";
-        "screening-newer-lists-withheld" => Refused(ScreeningMissing), "a payment, with a sanctions list that is too old";
-        "screening-newer-responses-withheld" => Refused(ScreeningMissing), "a payment whose screening result is too old";
-        "screening-refused-since" => Refused(ScreeningRefused), "an approved payment that compliance has refused since";
-        "screening-destination-listed-since" => Refused(DestinationListed), "an approved payment to an address that was listed since";
+        "screening-payment-to-listed-address" => Stops(DestinationListed), "a new withdrawal to an address on a sanctions list";
+        "screening-newer-lists-withheld" => Refused(ScreeningMissing), "a withdrawal, with a sanctions list that is too old";
+        "screening-newer-responses-withheld" => Refused(ScreeningMissing), "a withdrawal whose screening result is too old";
+        "screening-refused-since" => Refused(ScreeningRefused), "an approved withdrawal that compliance has refused since";
+        "screening-destination-listed-since" => Refused(DestinationListed), "an approved withdrawal to an address that was listed since";
     },
     group! { "compliance", "What somebody tries who has the compliance server's key, too":
-        "compliance-clears-what-nobody-approved" => Refused(TransferState), "a payment that it has cleared, and that no user approved";
-        "compliance-asks-for-payment" => Stops(RoleMissing), "a payment that it asks for";
-        "compliance-approves-payment" => Stops(RoleMissing), "its approval of a payment";
+        "compliance-clears-what-nobody-approved" => Refused(TransferState), "a withdrawal that it has cleared, and that no user approved";
+        "compliance-asks-for-payment" => Stops(RoleMissing), "a withdrawal that it asks for";
+        "compliance-approves-payment" => Stops(RoleMissing), "its approval of a withdrawal";
         "compliance-changes-policy" => Stops(RoleMissing), "a policy that it tightens";
         "compliance-clears-listed-address" => Stops(ScreeningInvalid), "its word that a destination is on no sanctions list";
         "compliance-responses-in-advance" => Stops(ScreeningInvalid), "a screening result dated tomorrow";
@@ -137,7 +137,7 @@ pub(super) const GROUPS: &[Group] = &[
         "compliance-forges-clients-signature" => Stops(ScreeningInvalid), "a client's signature for an address, which it made up";
         "compliance-gives-higher-class" => Stops(ClientStatus), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
-        "compliance-responses-after-its-removal" => Refused(ScreeningMissing), "a payment that it cleared before users removed it";
+        "compliance-responses-after-its-removal" => Refused(ScreeningMissing), "a withdrawal that it cleared before users removed it";
     },
     group! { "observer", "What the server says of a blockchain, and too few observers have seen":
         "observer-deposit-credited-unobserved" => Stops(LogUnlawful), "an invented deposit, credited without observers";
@@ -153,7 +153,7 @@ pub(super) const GROUPS: &[Group] = &[
         "observer-discrepancy-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
         "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";
         "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls confirmed, while it hides the signed payment";
-        "observer-failure-unobserved" => Stops(ObserversMissing), "a signed payment that it calls failed";
-        "observer-next-attempt-on-tron-unobserved" => Stops(ObserversMissing), "another transaction for a payment on Tron, although a block may have the first";
+        "observer-failure-unobserved" => Stops(ObserversMissing), "a signed withdrawal that it calls failed";
+        "observer-next-attempt-on-tron-unobserved" => Stops(ObserversMissing), "another transaction for a transfer on Tron, although a block may have the first";
     },
 ];

@@ -59,16 +59,16 @@ pub(super) const GROUPS: &[Group] = &[
         "time-first-attempt-after-second" => Refused(AttemptState), "the first attempt after the second";
     },
     group! { "clock", "Dates of the log that a signer's own clock does not bear out":
-        "clock-destination-listed-in-the-past" => Refused(TimeLock), "a payment to a destination that was listed, by the log's dates, longer ago than it has to cool off";
+        "clock-destination-listed-in-the-past" => Refused(TimeLock), "a withdrawal to a destination that was listed, by the log's dates, longer ago than it has to cool off";
         "clock-destination-listed-in-the-past-after-restart" => Refused(TimeLock), "the same, and the signer killed and asked again";
-        "clock-limit-dated-into-two-windows" => Refused(SignerClock), "two payments above an hourly limit, told together and dated more than an hour apart";
+        "clock-limit-dated-into-two-windows" => Refused(SignerClock), "two withdrawals above an hourly limit, told together and dated more than an hour apart";
         "clock-limit-dated-into-two-windows-after-restart" => Refused(SignerClock), "the same, and the signer killed and asked again";
         "clock-limit-with-a-new-checkpoint" => Refused(SignerClock), "the same, with a checkpoint that witnesses cosigned today";
         "clock-limit-with-an-old-checkpoint-of-too-few" => Refused(SignerCheckpoint), "the same, with a checkpoint of then that too few witnesses cosigned";
         "clock-limit-with-an-old-checkpoint-of-one-and-new-ones" => Refused(SignerClock), "the same, with a checkpoint that all but one witness cosigned today, and that one then";
         "clock-limit-with-an-old-checkpoint-of-entries-before" => Refused(SignerClock), "the same, with a checkpoint of then that ends before the second";
-        "clock-longer-lock-since" => Refused(TimeLock), "a payment whose approval was held back, when a policy that was tightened since asks it to wait";
-        "clock-dated-into-open-hours" => Refused(SignerClock), "a payment dated into hours in which it may be asked for, told outside of them";
+        "clock-longer-lock-since" => Refused(TimeLock), "a withdrawal whose approval was held back, when a policy that was tightened since asks it to wait";
+        "clock-dated-into-open-hours" => Refused(SignerClock), "a withdrawal dated into hours in which it may be asked for, told outside of them";
     },
     group! { "witness", "Two histories, and checkpoints that too few have seen":
         "witness-checkpoint-with-one-cosignature-too-few" => Refused(SignerCheckpoint), "a checkpoint with one cosignature too few";
@@ -78,7 +78,7 @@ pub(super) const GROUPS: &[Group] = &[
         "witness-transfer-that-no-counting-checkpoint-covers" => Refused(SignerNotWitnessed), "a transfer that no counting checkpoint covers";
         "witness-transfer-whose-checkpoint-was-shown-before-restart" => Refused(SignerNotWitnessed), "a transfer whose checkpoint was shown before a restart";
         "witness-checkpoint-with-too-few-cosignatures-for-key" => Refused(SignerNotWitnessed), "a key that two signers use, under a checkpoint that is enough for a key that one uses";
-        "witness-freeze-behind-old-checkpoint" => Refused(SignerCheckpointStale), "a payment under a checkpoint from before a freeze, older than ten minutes";
+        "witness-freeze-behind-old-checkpoint" => Refused(SignerCheckpointStale), "a withdrawal under a checkpoint from before a freeze, older than ten minutes";
         "witness-freeze-behind-checkpoint-dated-ahead" => Refused(SignerCheckpointStale), "the same, with cosignatures that are dated ahead";
         "witness-another-story-after-rollback" => Refused(SignerLogFork), "another story after a rollback";
         "witness-anything-before-rollback-that-was-agreed" => Refused(LogRollback), "anything before the rollback that was agreed";

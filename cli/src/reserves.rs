@@ -37,7 +37,7 @@ pub enum ReservesRequest {
     Abort {
         /// The proof's number.
         epoch: u32,
-        /// The reason. Don't name people: it can't be deleted from the log.
+        /// The reason. Omit personal data: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]
@@ -50,7 +50,7 @@ pub enum ReservesRequest {
         /// `delivered`: every client was given their file. `confirmed` and `disputed` are for auditors and regulators.
         #[arg(value_parser = ["delivered", "confirmed", "disputed"])]
         remark: String,
-        /// More about it. Never name people: it can't be deleted from the log.
+        /// An explanation. Omit personal data: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]

@@ -15,7 +15,7 @@ pub enum SignerCommand {
     Quarantine {
         /// The signer's id.
         signer: SignerId,
-        /// The reason. Don't name people: it can't be deleted from the log.
+        /// The reason. Omit personal data: it can't be deleted from the log.
         #[arg(long)]
         reason: String,
     },

@@ -4,10 +4,10 @@
 -- Begin with the views in the schema `public`: `status`, `positions`, `movements`, `segregation`, `reconciliation`,
 -- `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
 --   entry      the newest entry of the log that the row comes from: `strongroom-regulator receipt ENTRY` proves it
---   log_size   how many entries of the log were read for this answer
+--   log_size   how many entries of the log were read for this result
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
 --
--- Every view can answer for an earlier moment: `SET strongroom.at = '1200'` shows what was true after entry 1200, and
+-- Every view supports point-in-time queries: `SET strongroom.at = '1200'` shows what was true after entry 1200, and
 -- `RESET strongroom.at` returns to the newest entry.
 --
 -- Amounts are in the asset's smallest unit, such as satoshi or wei. Times are the institution's, unless a comment says
@@ -79,12 +79,12 @@ BEGIN
   END IF;
   RETURN coalesce(asked, newest);
 END $$;
-COMMENT ON FUNCTION log.asked IS 'The entry up to which the views answer.';
+COMMENT ON FUNCTION log.asked IS 'The last entry that the views reflect.';
 
 CREATE VIEW log.moment AS
 SELECT position AS log_size, encode(root, 'hex') AS log_root, (entry::jsonb ->> 'time')::timestamptz AS log_time
 FROM log.entries WHERE position = (SELECT log.asked());
-COMMENT ON VIEW log.moment IS 'One row: what the views'' answers are computed from.';
+COMMENT ON VIEW log.moment IS 'One row: what the views'' rows are computed from.';
 
 -- Here `strongroom-regulator` creates a table in `history` and a view in `projections` for each projection.
 

@@ -29,7 +29,7 @@ events! {
         pub published: Timestamp,
         /// The file's SHA-256.
         pub sha256: Digest,
-        /// The number of people, companies and other entities in the file.
+        /// The number of individuals, companies and other entities in the file.
         pub entries: u64,
         /// The newly listed addresses, in every format in which the same key can be paid.
         pub added: BTreeSet<Address>,
@@ -83,7 +83,7 @@ pub struct LastRead {
     pub published: Timestamp,
     /// The file's SHA-256.
     pub sha256: Digest,
-    /// The number of people, companies and other entities in the file.
+    /// The number of individuals, companies and other entities in the file.
     pub entries: u64,
     /// When the list's latest [`ListRead`] was signed.
     pub at: Timestamp,

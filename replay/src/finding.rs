@@ -50,7 +50,7 @@ faults! {
     Violation = 20, "violation", "an entry breaks a custody rule";
     UnknownVersion = 21, "unknown-version", "a newer version of this program wrote an entry";
     Unbalanced = 22, "unbalanced", "debits and credits are not equal";
-    NonceReused = 23, "nonce-reused", "a key used a nonce twice, so anybody can compute the key";
+    NonceReused = 23, "nonce-reused", "a key used a nonce twice, so its signatures reveal the private key";
     BadSignature = 24, "bad-signature", "a user's or signer's signature is invalid";
     BadReceipt = 25, "bad-receipt", "the receipt doesn't prove its entry (receipt)";
     BadManifest = 26, "bad-manifest", "an export's segments don't match its manifest";

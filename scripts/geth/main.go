@@ -32,7 +32,7 @@ import (
 
 const gasLimit = 30_000_000
 
-// Miner answers `anvil_mine`.
+// Miner implements `anvil_mine`.
 type Miner struct {
 	beacon *catalyst.SimulatedBeacon
 	turn   sync.Mutex

@@ -1,8 +1,8 @@
 // A Vault server for tests: HashiCorp Vault's own core, storage, transit engine and HTTP handler,
 // without its command line and its many other engines and plugins, which take long to build.
 // Version 1.13.2: of those under the MPL, the newest whose published modules fit one another.
-// Initialised, unsealed and set up over its own HTTP interface. Never for production: it has no
-// audit device, and keeps its storage in one folder.
+// Initialized, unsealed and set up over its own HTTP interface. Never for production: it has no
+// audit device, and keeps its storage in one directory.
 package main
 
 import (
@@ -49,7 +49,7 @@ func (e engines) DeprecationStatus(name string, kind consts.PluginType) (consts.
 }
 
 func main() {
-	data := flag.String("data", "", "folder of the storage")
+	data := flag.String("data", "", "storage directory")
 	listen := flag.String("listen", "", "address")
 	socket := flag.String("socket", "", "path of a Unix socket, for plain HTTP")
 	certificate := flag.String("certificate", "", "PEM for the address; without it plain HTTP")

@@ -79,7 +79,7 @@ enum Freezing {
 struct SetFreeze {
     /// What to freeze: `everything`, or an object with `wallet`, `client` or `destination`.
     scope: Freezing,
-    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
+    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     reason: String,
 }
 
@@ -87,7 +87,7 @@ struct SetFreeze {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StatedReason {
-    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
+    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     pub reason: String,
 }
 

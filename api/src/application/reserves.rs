@@ -60,7 +60,7 @@ struct SealReserves {
 struct AbortReserves {
     /// The proof's number.
     epoch: u32,
-    /// The reason, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
+    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     reason: String,
 }
 
@@ -74,7 +74,7 @@ struct RemarkReserves {
     /// log. `disputed`: something is wrong with it.
     #[schema(value_type = String, example = "confirmed")]
     remark: Remark,
-    /// An explanation, in 1 to 500 bytes. Don't name people: it can't be deleted from the log.
+    /// An explanation, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     reason: String,
 }
 

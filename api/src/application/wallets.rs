@@ -419,7 +419,7 @@ struct ChangeLabel {
     /// What gets the label: `wallet-`, `signer-`, `client-` or `account-`, followed by the id.
     #[schema(value_type = String)]
     labeled: LabelTarget,
-    /// The label, in 1 to 200 characters. Don't name people: it can't be deleted from the log.
+    /// The label, in 1 to 200 characters. Omit personal data: it can't be deleted from the log.
     #[schema(value_type = String)]
     label: Label,
 }

@@ -71,7 +71,7 @@ fn cell(authorization: &Authorization, role: Role, operation: &str) -> String {
 fn table() -> String {
     let authorization = by_default();
     let roles = Role::ALL.map(Role::name);
-    let mut text = format!("| Operation | Routes | anybody | {} |\n", roles.join(" | "));
+    let mut text = format!("| Operation | Routes | public | {} |\n", roles.join(" | "));
     text.push_str("|---|---|---|");
     text.push_str(&"---|".repeat(roles.len()));
     text.push('\n');

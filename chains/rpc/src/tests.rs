@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::{Credentials, Endpoint, NftCandidates, NodeError, ScanScope, ScannedBlock, connect};
 
-/// Canned responses, each paired with a substring that selects the requests it answers. An object
+/// Canned responses, each paired with a substring that selects the matching requests. An object
 /// with a `code` field is sent as a JSON-RPC error.
 pub(crate) type Responses = Vec<(&'static str, Value)>;
 

@@ -1,4 +1,4 @@
-//! Compares people's names with those on a list, which are often spelt otherwise.
+//! Matches names against a sanctions list, where they are often spelled differently.
 //!
 //! Two names are alike if each word of the shorter one is like a word of its own in the longer one,
 //! in any order. A match is not a verdict: a human then reviews both names. Years of birth and the
@@ -18,7 +18,7 @@ use unicode_normalization::{
 
 /// Years of birth may differ by so much, because documents often have a wrong one, and lists an estimate.
 const MAX_YEARS_APART: u16 = 2;
-/// Signs inside a word, which many people leave out: apostrophes, the Persian joiner and the Arabic line.
+/// Marks inside a word that are often omitted: apostrophes, the Persian joiner and the Arabic line.
 const INSIDE_WORDS: [char; 6] = ['\'', '`', '’', 'ʼ', '\u{200c}', 'ـ'];
 /// The most adjacent words that are joined, as in `Abd al Rahman al`.
 const MAX_RUN_WORDS: usize = 4;

@@ -242,7 +242,7 @@ fn each_word_finds_a_partner_in_any_order() {
     assert!(!Name::new("Mohammad Mohammad").is_like(&Name::new("Mohammad Hassan"), 88));
 }
 
-/// Each list has them in a place of its own. The people are made up.
+/// Each list has them in a place of its own. The individuals are fictional.
 #[test]
 fn names_in_their_original_script_are_read_and_compared() {
     let un = "<CONSOLIDATED_LIST dateGenerated=\"2026-12-18\"><INDIVIDUALS><INDIVIDUAL>\
@@ -346,7 +346,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
         recognized += usize::from(!others.like(&alias, None, false, 88).is_empty());
     }
     println!(
-        "{doubtful} of 100 ordinary names, {recognized} of {people} listed people by another alias"
+        "{doubtful} of 100 ordinary names, {recognized} of {people} listed individuals by another alias"
     );
-    assert!(recognized * 2 > people, "{recognized} of {people} people are found by another alias");
+    assert!(recognized * 2 > people, "{recognized} of {people} individuals are found by another alias");
 }

@@ -1,4 +1,4 @@
-//! The short strings that people compare out of band when they initialize a log.
+//! The short strings that users compare out of band when they initialize a log.
 //!
 //! An *enrollment file* contains the ID and public keys of a signer or approver, and is checked by
 //! its *fingerprint*. The *pin* ([`LogPin`]) is the genesis hash plus the server's TLS key, which

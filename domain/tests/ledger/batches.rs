@@ -445,7 +445,7 @@ fn members_fail_if_a_foreign_transaction_spent_the_batchs_utxos() {
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().is_zero());
 }
 
-/// Observers (independent services that attest on-chain facts) attest the batch, and not each
+/// Observers (independent services that attest on-chain events) attest the batch, and not each
 /// member.
 #[test]
 fn observers_must_attest_the_batch_before_it_ends() {

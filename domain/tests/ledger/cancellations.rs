@@ -207,7 +207,7 @@ fn a_hold_does_not_cover_a_cancellations_refund() {
     book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 798_200));
 }
 
-/// Observers are independent services that attest on-chain facts, so their attestation removes the
+/// Observers are independent services that attest on-chain events, so their attestation removes the
 /// need to trust the server.
 #[test]
 fn the_refund_of_an_attested_cancellation_is_unrestricted() {

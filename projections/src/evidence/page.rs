@@ -42,7 +42,7 @@ impl EvidenceReport {
              <style>{STYLE}</style>\n<h1>Evidence for auditors</h1>\n\
              <p>From {from} to {to}, {standards}. Made by Strongroom {} from its log.</p>\n\
              <p>This report shows evidence. It doesn't judge whether a standard is met. Numbers of entries lead \
-             to receipts, which anybody can check. Whoever has the log can make the same report again.</p>\n\
+             to receipts, which can be verified independently. An auditor can reproduce this report from the log.</p>\n\
              <table><tr><th>Log<td>first entry {genesis}\n\
              <tr><th>Before<td>{} entries, root {}\n<tr><th>After<td>{} entries, root {}\n\
              <tr><th>Samples<td>the entries with the lowest SHA-256 of <i>seed/control/entry</i>; the seed is {}\n\

@@ -12,7 +12,7 @@ use strongroom_domain::{
 pub static CLIENTS: Projection = Projection {
     name: "clients",
     row: "client",
-    description: "Clients of the institution. The log has no names of people.",
+    description: "Clients of the institution. The log contains no personal names.",
     key: &["client"],
     owner: Some(Owner::Client),
     columns: &[

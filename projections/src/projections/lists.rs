@@ -16,7 +16,7 @@ pub static LISTS: Projection = Projection {
         Column::time("read_at", "When the compliance server read it, by its own clock."),
         Column::text("list", "ofac-sdn", "The list.").filterable(),
         Column::time("published", "When the file was published, as it says."),
-        Column::integer("entries", "The people, companies and others in the file."),
+        Column::integer("entries", "The individuals, companies and other entities in the file."),
         Column::integer("added", "Addresses that the list names from now on."),
         Column::integer("removed", "Addresses that it names no more."),
         Column::integer("remaining_changes", "Changes of the same file that later entries have."),

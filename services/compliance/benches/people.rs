@@ -1,8 +1,8 @@
-//! Measures what the compliance server does with a million people: it compares their names with what is new in a
+//! Measures what the compliance server does with a million data subjects: it compares their names with what is new in a
 //! sanctions list, and encrypts their keys again each week. No time is asserted.
 //!
 //! `cargo bench -p strongroom-compliance --bench people`. `BENCH_DIR` is the directory for the database, and
-//! `BENCH_PARTS=100` means a hundredth of the people.
+//! `BENCH_PARTS=100` means a hundredth of the data subjects.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -90,7 +90,7 @@ fn main() {
     let tables = open_tables(&LogLocation::Sqlite(directory.path().join("private.db"))).unwrap();
     let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
     let store = Store::open(tables, wrapping, Vec::new(), now);
-    timed(&format!("{count} people are stored"), || fill(&store, count, now));
+    timed(&format!("{count} data subjects are stored"), || fill(&store, count, now));
     timed(&format!("all are compared with {NEW} new names"), || compare(&store));
     timed("their keys are encrypted again", || change_keys(&store, now.plus_seconds(WEEK_S)));
 }

@@ -1,5 +1,5 @@
 //! The compliance server (docs/operate/compliance.md). It clears transfers and deposits, and is the only
-//! service that knows people's names. It trusts the custody server as little as a signer does, and
+//! service that stores personal names. It trusts the custody server as little as a signer does, and
 //! has no
 //! wallet key.
 //!

@@ -1,5 +1,5 @@
-//! Compares people's names with sanctions lists: each new person with all lists, and all stored
-//! people with what is new in a
+//! Compares data subjects' names with sanctions lists: each new person with all lists, and all stored
+//! names with what is new in a
 //! list. A new client whose name matches no entry can be admitted at once.
 //!
 //! Humans look at two names that are at least as alike as the policy says, in per cent (`names_at`). They freeze the
@@ -28,7 +28,7 @@ use strongroom_follower::VerifiedLog;
 use strongroom_sanctions::{File, Name, Names, Source};
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
-/// The directory with the people whose names are new.
+/// The directory with the data subjects whose names are new.
 const NEW_NAMES_DIRECTORY: &str = "new-names";
 /// The directory that records up to which file of each list all subjects were compared.
 const COMPARED_LISTS_DIRECTORY: &str = "compared-lists";
@@ -37,7 +37,7 @@ const MAX_SHOWN_SUBJECTS: usize = 10;
 /// Stands for all entries of a list, if a name has unknown letters, or too few.
 const UNREADABLE: &str = "unreadable-name";
 const ANY: &str = "any, because a name has unknown letters, or hardly any";
-/// The same, if a person has no name in Latin letters, in which most people are listed. No order dismisses it, because
+/// The same, if a person has no name in Latin letters, which most list entries use. No order dismisses it, because
 /// it would also hide anyone who is listed later.
 const INCOMPLETE: &str = "incomplete-name";
 const ANY_LATIN: &str =
@@ -128,7 +128,7 @@ impl NameIndex {
         Ok(similar)
     }
 
-    /// Returns the people that are known as a subject, and the matches that officers haven't dismissed. Blocks.
+    /// Returns a data subject's identities, and the matches that officers haven't dismissed. Blocks.
     pub(crate) fn compare(
         &self,
         private_store: &Store,
@@ -154,7 +154,7 @@ impl NameIndex {
     }
 }
 
-/// The people that are known as one subject, and the entries of lists of which officers said that they are
+/// A data subject's identities, and the entries of lists of which officers said that they are
 /// false positives. What is stored for the travel rule counts only if no person is stored for the
 /// identity.
 pub fn people(
@@ -216,7 +216,7 @@ pub fn compare_next(
     Ok((subjects.last().copied(), similar))
 }
 
-/// The job that compares names. Its items are new people and lists.
+/// The job that compares names. Its items are new data subjects and lists.
 pub struct NameWatch {
     pub custody: CustodyClient,
     pub index: NameIndex,
@@ -295,7 +295,7 @@ impl NameWatch {
         }
     }
 
-    /// Compares the next people with what is new in a list.
+    /// Compares the next data subjects with what is new in a list.
     async fn list(&self, list: &Label, progress: &mut ListProgress) -> Result<Next, StepError> {
         let wanted = self.custody.read(|state| {
             let sha256 = state.lists.known().get(list)?.sha256;
@@ -493,7 +493,7 @@ mod tests {
         for unreadable in ["", "12345", "\u{e000}\u{e001}"] {
             assert!(is_like(&[unreadable]) && is_like(&["Smith, Alice", unreadable]));
         }
-        // Most listed people have only a name in Latin letters.
+        // Most listed individuals have only a name in Latin letters.
         for incomplete in ["هاشم بدر", "Мария Иванова", "Smith, A."] {
             assert!(is_like(&[incomplete]) && !is_like(&["Smith, Alice", incomplete]));
         }

@@ -1,5 +1,5 @@
 //! The program `strongroom-regulator`. A supervisor runs it on a host of their own. It verifies the log of an
-//! institution, fills a database with what it finds, and answers from there, also when the institution's server is
+//! institution, fills a database with what it finds, and serves queries from there, even when the institution's server is
 //! gone. It never writes to the log; only `ask-name` has the institution record a question.
 
 mod database;
@@ -23,7 +23,7 @@ use strongroom_replay::{Finding, Source};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
 use uuid::Uuid;
 
-/// Verifies the log of an institution, and answers questions about it from a database of your own.
+/// Verifies the log of an institution, and lets you query it in a database of your own.
 ///
 /// Exit codes are those of strongroom-replay.
 #[derive(Parser)]
@@ -52,11 +52,11 @@ enum Command {
         #[command(flatten)]
         log: Log,
     },
-    /// Answer an SQL query as CSV.
+    /// Run an SQL query and print the result as CSV.
     Query {
         /// The query. Begin with "SELECT * FROM status".
         sql: String,
-        /// Answer as after this entry of the log. Default: the newest.
+        /// Query the state as of this log entry. Default: the newest.
         #[arg(long, value_name = "ENTRY")]
         at: Option<u64>,
         #[command(flatten)]
@@ -74,7 +74,7 @@ enum Command {
     AskName {
         /// The account.
         account: AccountId,
-        /// The reason, in 1 to 500 bytes. Don't name people: it can never be deleted from the log.
+        /// The reason, in 1 to 500 bytes. Omit personal data: it can never be deleted from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]
@@ -171,7 +171,7 @@ fn ask_name(server: &Client, account: AccountId, reason: &str) -> Result<u64, Fi
     position.ok_or_else(|| Finding::unreadable("the server didn't say where it is recorded"))
 }
 
-/// Writes a part of the answer.
+/// Writes part of the output.
 fn say(text: &[u8]) -> Result<(), Finding> {
     let written = io::stdout().write_all(text);
     written

@@ -1,4 +1,4 @@
-//! Answers an SQL query as CSV, and says how much of the log the answer is computed from, and how old that is.
+//! Runs an SQL query and prints the result as CSV, with the size and age of the log behind it.
 
 use crate::{
     database::{Database, failed},
@@ -16,7 +16,7 @@ const STATUS: &str = "SELECT coalesce(log_size, 0)::text, coalesce(log_root, '')
 /// All queries see the same moment, even while entries are added.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY";
 
-/// Answers as after the entry at `position`. `None` means the newest.
+/// Runs the query as of the entry at `position`. `None` means the newest.
 pub(crate) fn write(
     database: &mut Database,
     sql: &str,
@@ -30,7 +30,7 @@ pub(crate) fn write(
     database.runtime.block_on(copy(&mut database.db, sql))
 }
 
-/// Begins a transaction in which all views answer for this entry, because they read the setting `strongroom.at`.
+/// Begins a transaction in which all views reflect this entry, because they read the setting `strongroom.at`.
 /// Returns the columns of [`STATUS`].
 async fn begin(db: &mut PgConnection, position: Option<u64>) -> Result<[String; 5], sqlx::Error> {
     sqlx::raw_sql(BEGIN).execute(&mut *db).await?;

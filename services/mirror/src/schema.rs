@@ -1,6 +1,6 @@
 //! The tables: those of `docs/audit/regulator.sql`, and a table with all versions of its rows for each projection.
 //!
-//! A version is true from the entry `since` on, and not any more from the entry `until` on. So each view can answer for
+//! A version is true from the entry `since` on, and not any more from the entry `until` on. So each view can be queried as of
 //! any earlier entry. The SQL function `log.asked()` returns the one that the reader chose, or the newest.
 
 use std::fmt::Write as _;

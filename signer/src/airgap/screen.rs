@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Write};
 
 use zeroize::Zeroizing;
 
-/// The terminal at which an air-gapped signer's custodians read messages and answer prompts.
+/// The terminal at which an air-gapped signer's custodians read messages and respond to prompts.
 pub struct Screen<'a> {
     input: &'a mut dyn BufRead,
     out: &'a mut dyn Write,

@@ -278,7 +278,7 @@ fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> R
         read.entries,
         check_words(&tree.root.0)
     ))?;
-    screen.print_line("Compare both with somebody who runs a witness: call them now.")?;
+    screen.print_line("Compare both with the operator of a witness: call them now.")?;
     if let Some(refusal) = read.refused {
         let refusal = signer.render_refusal(&refusal);
         screen.print_line(&format!("The last checkpoint doesn't count: {refusal}"))?;

@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     threshold: u16,
     /// Make the backup even if some of its officers hold shards of another share of this key. Fewer
-    /// people can then rebuild the whole key, and auditors see an exception
+    /// officers can then rebuild the whole key, and auditors see an exception
     #[arg(long)]
     allow_shared_officers: bool,
     /// Write each shard to a file with mode 0600 in this directory instead of showing it. For
@@ -156,7 +156,7 @@ fn describe_overlap(overlap: &ShardOverlap, key_threshold: u16) -> String {
     sentences.push(if overlap.restorable_shares >= usize::from(key_threshold) {
         "The officers of this backup could rebuild the WHOLE KEY among themselves.".to_owned()
     } else {
-        "Fewer people would have to collude to rebuild the whole key.".to_owned()
+        "Fewer officers would have to collude to rebuild the whole key.".to_owned()
     });
     sentences.join(" ")
 }
@@ -214,7 +214,7 @@ fn confirmation(
 fn show(title: &str, shard: &SeedPhrase) -> Result<(), Failure> {
     let _screen = typing::AlternateScreen::open()?;
     let mut out = stdout();
-    writeln!(out, "{title}\n\nWrite these words down. Nobody else may see them:\n")?;
+    writeln!(out, "{title}\n\nWrite these words down. Keep them secret:\n")?;
     let text = shard.to_text();
     for (number, word) in (1_u16..).zip(text.expose().split(' ')) {
         write!(out, "{number:>4} {word:<10}")?;

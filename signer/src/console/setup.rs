@@ -145,7 +145,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         "# The server connects to this address. Let no other host reach it.\n\
          listen = \"0.0.0.0:{port}\"\n\
          data = {}\n\n\
-         # The key that encrypts the signer's files. Whoever has both has its key shares, so keep\n\
+         # The key that encrypts the signer's files. Together they reveal its key shares, so keep\n\
          # them apart in backups. docs/operate/at-rest.md shows how to use an HSM or Vault instead.\n\
          [sealing]\n\
          passphrase_file = {}\n",

@@ -356,7 +356,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
                 return (describe_batch(state, request), "the quorum of each".to_owned());
             }
             if allowance.is_some() {
-                return (String::new(), "nobody: a rule sets it".to_owned());
+                return (String::new(), "no approver: a policy rule sets it".to_owned());
             }
             let amount = tokens.quantity(intent.amount, intent.asset);
             let about = format!(
@@ -365,7 +365,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
                  To:           {}\n",
                 intent.wallet, intent.destination
             );
-            (about, "nobody: a rule moves it".to_owned())
+            (about, "no approver: a policy rule moves it".to_owned())
         },
         |votes| {
             let approvers: Vec<_> = votes.approvals.keys().map(ToString::to_string).collect();

@@ -214,7 +214,7 @@ fn unbooked_transfers(
 }
 
 /// Sums what these transfers took out of each wallet, up to and including the block at `height`.
-/// This covers the delay in booking: a withdrawal is booked some seconds after its block, and the
+/// This covers the posting delay: a withdrawal is posted some seconds after its block, and the
 /// fee of a cancellation only at finalization.
 ///
 /// Pending transactions and those in later blocks are excluded, because they haven't lowered the

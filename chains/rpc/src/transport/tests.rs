@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{BODY_LIMIT, RpcStyle, Transport};
 use crate::{Credentials, Endpoint, NodeError};
 
-/// Starts a server that answers every request with the same bytes and closes the connection, or
+/// Starts a server that responds to every request with the same bytes and closes the connection, or
 /// hangs if `response` is `None`. Returns a transport connected to it, and a counter of the
 /// requests received.
 async fn serve(response: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize>) {

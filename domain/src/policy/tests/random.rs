@@ -52,7 +52,7 @@ fn effect() -> impl Strategy<Value = RuleEffect> {
         1 => Just(RuleEffect::Forbid),
         1 => (0..3_u64).prop_map(|days| RuleEffect::Allowlist(Allowlist { cooling_off_s: days * DAY })),
         3 => (measure, tiers()).prop_map(|(measure, tiers)| RuleEffect::Tiers(Tiers { measure, tiers })),
-        3 => requirement().prop_filter("asks somebody", |require| !require.is_empty())
+        3 => requirement().prop_filter("requires an approval", |require| !require.is_empty())
             .prop_map(|require| RuleEffect::Approvals(Approvals { require })),
         3 => (1..72_u64, per, max()).prop_map(|(hours, per, max)| RuleEffect::Velocity(Velocity {
             window_s: hours * 3_600, per, max,

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::{Officer, Site};
 use crate::private::{DOCUMENTS, GENERAL, Kind, Person, StoreError};
 
-/// The most records, and the most related people, that a page shows.
+/// The most records, and the most related parties, that a page shows.
 const MAX_SHOWN: usize = 100;
 
 #[derive(Template)]

@@ -109,7 +109,7 @@ impl FromRequestParts<Site> for Officer {
             return Err(Problem(Failure::Unauthenticated));
         };
         site.entrance.rates.take(&caller)?;
-        // Here even reading needs a passkey, because it is about people.
+        // Here even reading needs a passkey, because the pages show personal data.
         if caller.via == Credential::Guest {
             return Err(Problem(Failure::StepUpNeeded));
         }

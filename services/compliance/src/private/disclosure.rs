@@ -1,4 +1,4 @@
-//! Gives people their own data (GDPR, articles 15 and 20), authorities the data about a case's client, and auditors
+//! Gives data subjects their own data (GDPR, articles 15 and 20), authorities the data about a case's client, and auditors
 //! single records that they can compare with the log.
 
 use super::{Disclosure, Kind, Record, Store, StoreError};

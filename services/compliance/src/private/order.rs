@@ -14,7 +14,7 @@ use strongroom_domain::{
 pub enum OfficerDirective {
     /// Keeps a subject's data although its time is over.
     Hold { subject: SubjectId, law: String, until: Timestamp },
-    /// The subject isn't these listed people or companies, although the names are alike.
+    /// The subject isn't these listed individuals or companies, although the names are alike.
     NotListed { subject: SubjectId, entries: BTreeSet<String> },
     /// Gives records to an auditor or an authority.
     Disclose {

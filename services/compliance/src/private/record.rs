@@ -44,7 +44,7 @@ pub enum Kind {
     Document,
     /// An order to keep the subject's data for longer: a [`Hold`] in JSON.
     Hold,
-    /// The listed people and companies that the subject isn't: a [`NotListed`] in JSON.
+    /// The listed individuals and companies that the subject isn't: a [`NotListed`] in JSON.
     NotListed,
     /// What a screening service returned, exactly as received.
     Finding,

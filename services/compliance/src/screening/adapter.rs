@@ -17,7 +17,7 @@ pub struct Adapter {
     pub url: String,
     /// The service's access token.
     pub token: Option<SecretText>,
-    /// Whether it also gets names of people.
+    /// Whether it also receives personal names.
     pub gets_names: bool,
 }
 
@@ -44,7 +44,7 @@ impl ScreeningService for Adapter {
         Box::pin(async move {
             let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
-            // The error would quote the response, which can name people.
+            // The error would quote the response, which can contain personal data.
             let wrong = |_quotes| {
                 Unavailable(
                     format!("{} must respond with `level` and `categories` in JSON", self.name)

@@ -29,11 +29,11 @@ use strongroom_domain::{
 };
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
-/// A service that knows something about addresses, deposits or people. Each is one file.
+/// A service that knows something about addresses, deposits or names. Each is one file.
 pub trait ScreeningService: Send + Sync {
     /// As in the check `service:<name>` and in the policy.
     fn name(&self) -> &str;
-    /// Whether it can answer this question.
+    /// Whether it supports this query.
     fn knows(&self, query: &ScreeningQuery) -> bool;
     /// Safe to repeat with the same id. A service that doesn't respond as agreed is unavailable, and is asked again.
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>>;

@@ -86,7 +86,7 @@ pub(super) struct ServiceConfig {
     pub(super) url: String,
     /// File with a bearer token. Its mode must be 0600.
     pub(super) token_file: Option<PathBuf>,
-    /// Whether it also gets names of people.
+    /// Whether it also receives personal names.
     #[serde(default)]
     pub(super) gets_names: bool,
 }

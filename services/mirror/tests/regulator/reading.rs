@@ -1,4 +1,4 @@
-//! What a regulator reads from exports, and gets as answers.
+//! What a regulator reads from exports, and what queries return.
 
 use crate::run;
 use std::{
@@ -68,7 +68,7 @@ impl Mirror {
         run(&[&arguments[..], &["--database", &self.database], more].concat())
     }
 
-    /// The answer as CSV, sorted.
+    /// The query result as CSV, sorted.
     fn asks(&self, sql: &str, more: &[&str]) -> Vec<String> {
         let mut program = Command::new(crate::PROGRAM);
         program.args(["query", sql, "--database", &self.database]).args(more);
@@ -210,7 +210,7 @@ fn the_status_says_when_witnesses_last_saw_the_log() {
     assert_eq!(mirror.asks(sql, &[]), [signed_at, "at".to_owned()]);
 }
 
-/// The test writes the answers itself, because this institution has no compliance server.
+/// The test writes the screening results itself, because this institution has no compliance server.
 #[test]
 fn each_movement_shows_the_newest_answer_of_each_check() {
     let mirror = Mirror::new();

@@ -70,7 +70,7 @@ impl Terminal {
 
 /// The backup words that the screen shows.
 fn words(screen: &str) -> String {
-    let shown = screen.split("Nobody else may see them:").nth(1).unwrap();
+    let shown = screen.split("Keep them secret:").nth(1).unwrap();
     let shown = shown.split("Press Enter").next().unwrap();
     let words: Vec<_> =
         shown.split_whitespace().filter(|word| word.parse::<u8>().is_err()).collect();

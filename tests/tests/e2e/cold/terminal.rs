@@ -74,7 +74,7 @@ impl Terminal {
         writeln!(self.keyboard, "{line}").unwrap();
     }
 
-    /// Waits for a question, and answers it. Returns what was shown before it.
+    /// Waits for a prompt, and types a line. Returns what was shown before it.
     pub(super) fn answer(&mut self, question: &str, line: &str) -> String {
         let (_, before) = self.until(&[question]);
         self.enter(line);

@@ -179,7 +179,7 @@ fn full_name(identifier: &JsonField<'_>) -> Result<Option<String>, Ivms101Error>
     }
 }
 
-/// A year of birth rules out listed people, so a misread one (`04101992`, `0001-01-01`) would hide a match.
+/// A year of birth rules out listed individuals, so a misread one (`04101992`, `0001-01-01`) would hide a match.
 fn birth_year(date: &JsonField<'_>) -> Result<u16, Ivms101Error> {
     let year = date.text()?.split('-').next().and_then(|year| year.parse().ok());
     let year = year.filter(|year| (1800..2200).contains(year));

@@ -132,7 +132,7 @@ pub(super) const GROUPS: &[Group] = &[
         "rotation-transfer-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
         "rotation-transfer-that-has-change" => Stops(InternalTransfer), "the same, and the command says that it is change, too";
     },
-    group! { "gas-station", "Internal transfers within a wallet that nobody approves":
+    group! { "gas-station", "Internal transfers within a wallet, which need no approval":
         "gas-station-to-a-strangers-address" => Stops(InternalTransfer), "to a stranger's address";
         "gas-station-above-the-max-fee" => Stops(InternalTransfer), "that may cost more than the policy allows";
         "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's internal transfers may cost together";

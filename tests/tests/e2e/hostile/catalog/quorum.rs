@@ -26,7 +26,7 @@ pub(super) const GROUPS: &[Group] = &[
         "vote-list-with-proposal-twice" => Stops(AlreadyVoted), "a list that names a proposal twice";
         "vote-list-counted-twice" => Stops(LogUnlawful), "the approval of a list counted twice";
     },
-    group! { "power", "Powers that nobody gave":
+    group! { "power", "Privilege escalation":
         "power-policy-that-no-quorum-set" => Stops(ProposalNotOpen), "a policy that no quorum set";
         "power-policy-set-by-one-of-two" => Stops(PolicyDelay), "a policy set by one of two";
         "power-policy-of-lone-approvers" => Stops(LogUnlawful), "a withdrawal that one approver is asked about, because a policy asks no more";
@@ -72,7 +72,7 @@ pub(super) const GROUPS: &[Group] = &[
         "message-rule-hidden-by-label" => Stops(PolicyInvalid), "a policy that disables a rule with a label that reads like the rule's scope";
         "message-book-transfer-without-account" => Stops(ApprovalSignature), "an approval of a book transfer with eleven accounts, over a message that omits a recipient";
     },
-    group! { "rule", "A policy of rules, users and signers, loosened by nobody's quorum":
+    group! { "rule", "A policy of rules, users and signers, loosened without a quorum":
         "rule-attempt-before-its-time-lock" => Stops(TimeLock), "an attempt before the time lock of its withdrawal is over";
         "rule-time-lock-told-of-late" => Refused(TimeLock), "an approval held back until the log's time lock is over";
         "rule-time-lock-told-of-late-after-restart" => Refused(TimeLock), "the same, and the signer killed and asked again";
@@ -126,7 +126,7 @@ pub(super) const GROUPS: &[Group] = &[
         "screening-refused-since" => Refused(ScreeningRefused), "an approved withdrawal that compliance has refused since";
         "screening-destination-listed-since" => Refused(DestinationListed), "an approved withdrawal to an address that was listed since";
     },
-    group! { "compliance", "What somebody tries who has the compliance server's key, too":
+    group! { "compliance", "An attacker who also has the compliance server's key":
         "compliance-clears-what-nobody-approved" => Refused(TransferState), "a withdrawal that it has cleared, and that no user approved";
         "compliance-asks-for-payment" => Stops(RoleMissing), "a withdrawal that it asks for";
         "compliance-approves-payment" => Stops(RoleMissing), "its approval of a withdrawal";

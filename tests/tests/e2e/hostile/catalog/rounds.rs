@@ -7,7 +7,7 @@
 use super::{Case, Group, group};
 
 pub(super) const GROUPS: &[Group] = &[
-    group! { "key", "Ceremonies that nobody asked for, and DKG messages that are not theirs":
+    group! { "key", "Unapproved ceremonies, and DKG messages that don't belong to a ceremony":
         "key-that-log-does-not-know" => Refused(SignerLogBehind), "a key that the log does not know";
         "key-ceremony-that-nobody-approved" => Refused(SignerKey), "a ceremony that no quorum approved";
         "key-token-key-that-nobody-approved" => Refused(SignerKey), "an HSM key that no quorum approved";

@@ -296,7 +296,7 @@ impl Timeline<'_> {
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
                 Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
             }
-            "transfer.attempt-authorized" => done("Signers asked to sign the payment"),
+            "transfer.attempt-authorized" => done("Signers asked to sign the transaction"),
             "transfer.return-authorized" => done("Signers asked to sign a replacement"),
             "transfer.attempt-refused" => self.refusal(at),
             "transfer.partially-signed" => done("Signed by a cosigner"),

@@ -348,5 +348,8 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     println!(
         "{doubtful} of 100 ordinary names, {recognized} of {people} listed individuals by another alias"
     );
-    assert!(recognized * 2 > people, "{recognized} of {people} individuals are found by another alias");
+    assert!(
+        recognized * 2 > people,
+        "{recognized} of {people} individuals are found by another alias"
+    );
 }

@@ -51,7 +51,7 @@ pub(crate) fn describe_build(running: &SignerBuild) -> Phrase {
 pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
     let GovernanceQuorums { policy, users, keys, release, compliance, policy_delay_s } = quorums;
     let needs = |what: &'static str, list: &[Requirement]| {
-        phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("nobody"))
+        phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("no approval"))
     };
     let clearing = "clearing what compliance checks leave open";
     Message::default()

@@ -256,7 +256,7 @@ impl PolicyParts {
 
     fn add_tokens(&mut self, tokens: &Tokens) {
         for (asset, token @ Token { id, decimals, min_sweep, closed }) in &tokens.0 {
-            let closed = closed.then_some("; closed, so nobody can pay it");
+            let closed = closed.then_some("; closed, so it can't be withdrawn");
             let least = Phrase::quantity(tokens, *min_sweep, *asset);
             let has = if id.is_collection() {
                 phrase!("with all of its items")

@@ -210,7 +210,7 @@ impl std::fmt::Display for FreezeScope {
             Self::Wallet(id) => write!(f, "wallet {id}"),
             Self::Client(id) => write!(f, "client {id}"),
             Self::Destination { network, address } => write!(f, "{address} on {network}"),
-            Self::Everything => f.write_str("every payment"),
+            Self::Everything => f.write_str("every transfer"),
         }
     }
 }

@@ -43,7 +43,7 @@ const KINDS: [Kind; 8] = [
         let seen = DepositSeen { place, ..seen(LTC_WALLET, 1, 1).1 };
         vec![Command::SeeDeposit { deposit, seen }]
     }),
-    ("a payment that the policy refuses", 150, |ledger, n| {
+    ("a withdrawal that the policy refuses", 150, |ledger, n| {
         vec![request_transfer(ledger, id(2, n), id(3, n), "rltc1qstranger")]
     }),
     ("a payment that is taken back", 250, |ledger, n| {

@@ -20,7 +20,7 @@ pub static FREEZES: Projection = Projection {
             "Whether the freeze still stops transfers.",
         )
         .filterable(),
-        Column::text("covers", "every payment", "What is frozen, in words."),
+        Column::text("covers", "every transfer", "What is frozen, in words."),
         Column::json("scope", r#""everything""#, "What is frozen, as it was requested."),
         Column::id("set_by", "The officer who set the freeze."),
         Column::text("reason", "A client reported a theft.", "Why the officer set the freeze."),

@@ -286,7 +286,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let reason = "a laptop was stolen".to_owned();
     home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let summary = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
-    assert_eq!(summary, ["FROZEN: every payment, because: a laptop was stolen"]);
+    assert_eq!(summary, ["FROZEN: every transfer, because: a laptop was stolen"]);
     let completed_session = offline_session(&home, CUSTODIANS, CONFIRMATION).0.unwrap();
     let response =
         completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });

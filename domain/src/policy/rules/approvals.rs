@@ -62,7 +62,7 @@ pub(super) fn read_requirements(texts: &[String]) -> Result<Vec<Requirement>, Qu
 
 /// Describes the requirements for an approval message.
 pub(super) fn describe(require: &[Requirement]) -> Phrase {
-    Phrase::join(" and ", require).or("nobody")
+    Phrase::join(" and ", require).or("no approval")
 }
 
 /// Checks that each group appears once and must give 1 to 10 approvals.

@@ -54,7 +54,7 @@ impl RuleKind for Cleared {
         let Self { check, max_age_s } = self;
         if let ScreeningCheck::Observers(_) = check {
             return phrase!(
-                "observers ({}) must see deposits, the end of payments, and reserves on their chain",
+                "observers ({}) must see deposits, the outcome of transfers, and reserves on their chain",
                 check
             );
         }

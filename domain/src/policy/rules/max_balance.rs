@@ -58,8 +58,8 @@ impl RuleKind for MaxBalance {
             phrase!("; below {}, a quorum is asked to refill it from there", quantity(low))
         });
         phrase!(
-            "its wallet holds at most {} of {}; above that, all but {} goes to wallet {}, and \
-             nobody approves it{}",
+            "its wallet holds at most {} of {}; above that, all but {} goes to wallet {} \
+             without approval{}",
             quantity(max),
             asset,
             quantity(keep),

@@ -34,6 +34,6 @@ impl ProposalAction for AcceptList {
             .field("ACCEPT A LIST", flaw)
             .field("List:", &self.list)
             .field("File:", phrase!("SHA-256 {}", self.sha256))
-            .field("CHECK FIRST:", "with whoever publishes it, that it is complete")
+            .field("CHECK FIRST:", "with its publisher, that it is complete")
     }
 }

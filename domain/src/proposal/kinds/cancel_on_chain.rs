@@ -135,7 +135,7 @@ impl ForeignTransaction {
 /// Builds the approval message for an ordinary cancellation, including its highest fee.
 fn cancellation_message(state: &State, id: TransferId) -> Message {
     let message = Message::default()
-        .field("GIVE UP", "a payment under way, by a transaction that makes it impossible")
+        .field("GIVE UP", "a pending transfer, by a transaction that makes it impossible")
         .field(
             "Goes back:",
             "what it would have spent, less that transaction's fee, to its wallet",
@@ -172,10 +172,10 @@ fn exclusion_message(state: &State, id: TransferId, foreign: &ForeignTransaction
     let check =
         "all of this, with a node of your own; the transaction must be confirmed, and must not";
     Message::default()
-        .field("GIVE UP", "a payment under way that others have made impossible")
+        .field("GIVE UP", "a pending transfer that others have made impossible")
         .field("By:", phrase!("transaction {}, which this log didn't make", foreign.transaction))
         .field("Which spent:", Phrase::join(", ", nonce.into_iter().chain(utxos)))
-        .field("Goes back:", "all that is set aside for the payment, so it can be asked for again")
+        .field("Goes back:", "all that is locked for the transfer, so it can be requested again")
         .fields("Next nonce:", foreign.next_nonce.map(next_nonce))
         .field("CHECK FIRST:", phrase!("{} {}", check, must_not))
 }

@@ -84,7 +84,7 @@ impl ProposalAction for HoldDeposit {
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let (what, check) = match self.ending {
             HeldOutcome::Returned => (
-                "RETURN        a deposit to whoever sent it; the client doesn't get it",
+                "RETURN        a deposit to its sender; the client doesn't get it",
                 "that the sender's institution, or the proven owner, has confirmed this address",
             ),
             HeldOutcome::Seized => (

@@ -63,7 +63,7 @@ impl ProposalAction for RaiseMaxFee {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { transfer, max_fee } = *self;
-        let mut message = Message::default().line("RAISE THE MAX FEE of a payment under way");
+        let mut message = Message::default().line("RAISE THE MAX FEE of a pending transfer");
         if let Some(request) = state.transfer(transfer).request() {
             let native = request.intent.network().native_asset();
             let raised = Intent { max_fee, ..request.intent.clone() };

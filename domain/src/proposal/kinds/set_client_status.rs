@@ -44,11 +44,11 @@ impl ProposalAction for SetClientStatus {
         let retention = "and from then on personal data is kept for some years only";
         let message = match &self.status {
             ClientStatus::Active { class, review_by } => Message::default()
-                .field("ADMIT", phrase!("{} clients, whom the institution then pays out", count))
+                .field("ADMIT", phrase!("{} clients, who can then withdraw", count))
                 .field("Class:", class)
                 .field("Review by:", review_by),
             ClientStatus::Closed { since } => Message::default()
-                .field("CLOSE", phrase!("{} clients, whom nobody can pay out any more", count))
+                .field("CLOSE", phrase!("{} clients, who can then no longer withdraw", count))
                 .field("Left at:", phrase!("{}, {}", since, retention)),
         };
         let clients = self.clients.iter().map(|client| names.id(LabelTarget::Client(*client)));

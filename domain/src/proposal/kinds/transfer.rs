@@ -195,7 +195,7 @@ pub(super) fn describe_transfer(state: &State, names: Names<'_>, id: TransferId)
         phrase!("{} to {}, transfer {}", amount, withdrawal.destination, withdrawal.transfer)
     };
     let message = Message::default()
-        .field("Payment of:", quantity(state, intent.amount, intent.asset))
+        .field("Transfer of:", quantity(state, intent.amount, intent.asset))
         .fields("Token:", token(state, intent));
     let message = if request.is_batch() {
         message

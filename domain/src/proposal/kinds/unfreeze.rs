@@ -51,7 +51,7 @@ impl ProposalAction for Unfreeze {
             count => phrase!("LIFT {} FREEZES", count),
         };
         Message::default()
-            .field(title, "so that payments go on")
+            .field(title, "so that transfers resume")
             .and(self.freezes.iter().map(|id| describe(state, names, *id)).collect())
     }
 }

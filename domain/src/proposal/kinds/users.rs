@@ -143,7 +143,7 @@ fn describe_builds(
     }
     if admitted == 0 {
         return message
-            .line("WARNING: no signer runs one of these builds, so all payments will wait.");
+            .line("WARNING: no signer runs one of these builds, so all transfers will wait.");
     }
     let others = phrase!("{} of {} signers", total.saturating_sub(admitted), total);
     message.line(phrase!("WARNING: {} run none of these builds, and will get no new work.", others))

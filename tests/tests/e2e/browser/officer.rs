@@ -49,7 +49,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.tab_to("#freeze-reason");
     browser.type_text("keys were seen on the street");
     browser.press(Key::Enter);
-    browser.await_text("#freeze .good", "Frozen: every payment.");
+    browser.await_text("#freeze .good", "Frozen: every transfer.");
     let refused = desk.initiator().post("/transactions", &desk.request(&payment));
     assert_eq!(refused.refused(), "frozen");
     browser.goto(&strongroom.server.page("/queue"));

@@ -60,7 +60,7 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.press(Key::Enter);
     browser.await_shown("#freeze [type=submit]");
     browser.press(Key::Enter);
-    browser.await_text("#freeze .good", "Frozen: every payment.");
+    browser.await_text("#freeze .good", "Frozen: every transfer.");
     read(&strongroom, &browser, "/security", "All withdrawals are stopped.");
 
     browser.tab_to("form[data-kind='unfreeze'] button");

@@ -78,9 +78,8 @@ impl Desk {
 
     /// Two others approve each approval key that a user or the compliance server has proposed. Returns the
     /// first error.
-    pub fn approve_keys(&self) -> Result<(), String> {
-        let proposals = self.initiator().try_get("/approvals?kind=users");
-        let proposals = proposals.map_err(|error| error.to_string())?;
+    pub fn approve_keys(&self) -> anyhow::Result<()> {
+        let proposals = self.initiator().try_get("/approvals?kind=users")?;
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
             let Some(owner) = proposal["subject"]["users"]["add-key"]["user"].as_str() else {
                 continue;
@@ -89,7 +88,7 @@ impl Desk {
             // After an error, the first of them may have voted already.
             let votes = proposal["votes"].as_array().map_or(0, Vec::len);
             for other in others.take(2).skip(votes) {
-                self.approve_as(other, &text(proposal, "proposal"))?;
+                self.approve_as(other, &text(proposal, "proposal")).map_err(anyhow::Error::msg)?;
             }
         }
         Ok(())
@@ -97,17 +96,17 @@ impl Desk {
 
     /// The first approver signs each decision about a payment that one compliance officer has signed. Returns the first
     /// error.
-    fn second_decisions(&self) -> Result<(), String> {
+    fn second_decisions(&self) -> anyhow::Result<()> {
         let colleague = &self.institution.approvers[0];
         for kind in ["screening", "hold-deposit"] {
-            let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"));
-            let proposals = proposals.map_err(|error| error.to_string())?;
+            let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"))?;
             for proposal in proposals.body["items"].as_array().into_iter().flatten() {
                 let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
                     continue;
                 };
                 if first["vote"] == "approve" && first["approver"] != colleague.id.as_str() {
-                    self.approve_as(colleague, &text(proposal, "proposal"))?;
+                    self.approve_as(colleague, &text(proposal, "proposal"))
+                        .map_err(anyhow::Error::msg)?;
                 }
             }
         }
@@ -116,10 +115,9 @@ impl Desk {
 
     /// The first two approvers agree to whatever the third has proposed, who is the quick start's newcomer. Returns the
     /// first error, after trying every proposal.
-    fn approve_newcomers_proposals(&self) -> Result<(), String> {
+    fn approve_newcomers_proposals(&self) -> anyhow::Result<()> {
         let approvers = &self.institution.approvers;
-        let proposals = self.initiator().try_get("/approvals");
-        let proposals = proposals.map_err(|error| error.to_string())?;
+        let proposals = self.initiator().try_get("/approvals")?;
         let mut outcome = Ok(());
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
             if proposal["initiator"] != approvers[2].id.as_str() {
@@ -131,7 +129,7 @@ impl Desk {
                 let mut votes = proposal["votes"].as_array().into_iter().flatten();
                 if group.any(|member| member == id) && votes.all(|vote| vote["approver"] != id) {
                     let approval = self.approve_as(colleague, &text(proposal, "proposal"));
-                    outcome = outcome.and(approval.map(drop));
+                    outcome = outcome.and(approval.map(drop).map_err(anyhow::Error::msg));
                 }
             }
         }
@@ -199,11 +197,10 @@ impl Deployment {
     /// Does what others do while a newcomer tries the console: approvers approve new approval keys,
     /// to decisions of
     /// compliance and to the invited approver's proposals, and withdrawals get into blocks. Returns the first error.
-    pub fn attend(&self) -> Result<(), String> {
+    pub fn attend(&self) -> anyhow::Result<()> {
         self.desk.approve_keys()?;
         self.desk.second_decisions()?;
-        let sent = self.desk.initiator().try_get("/transactions?state=broadcast");
-        let sent = sent.map_err(|error| error.to_string())?;
+        let sent = self.desk.initiator().try_get("/transactions?state=broadcast")?;
         for transfer in sent.body["items"].as_array().into_iter().flatten() {
             let asset: Asset = text(transfer, "asset").parse().expect("an asset");
             self.networks.mine(asset.network(), 1);

@@ -4,6 +4,7 @@
 use std::net::TcpStream;
 use std::process::Command;
 
+use anyhow::anyhow;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -62,19 +63,19 @@ impl Chromium {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, String> {
+    ) -> anyhow::Result<Value> {
         let mut request = self.http.request(method, format!("{}{path}", self.session));
         if let Some(body) = body {
             request = request.json(body);
         }
         let (status, mut body) = self.runtime.block_on(async {
-            let response = request.send().await.map_err(|error| error.to_string())?;
+            let response = request.send().await?;
             let status = response.status();
-            let body: Value = response.json().await.map_err(|error| error.to_string())?;
-            Ok::<_, String>((status, body))
+            let body: Value = response.json().await?;
+            anyhow::Ok((status, body))
         })?;
         let value = body["value"].take();
-        if status.is_success() { Ok(value) } else { Err(format!("{path}: {value}")) }
+        if status.is_success() { Ok(value) } else { Err(anyhow!("{path}: {value}")) }
     }
 
     pub(super) fn resize(&self, window: Window) {

@@ -7,6 +7,7 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
+use anyhow::{anyhow, ensure};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -75,7 +76,7 @@ impl Firefox {
         method: &Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, String> {
+    ) -> anyhow::Result<Value> {
         let request = format!("{method} {path}");
         let translate = |row: &(&'static str, &'static str)| {
             parameters(row.0, &request, body).map(|parameters| (row.1, parameters))
@@ -132,16 +133,14 @@ impl Firefox {
         self.call(command, parameters).unwrap_or_else(|error| panic!("Firefox: {error}"))
     }
 
-    fn call(&self, command: &str, parameters: &Value) -> Result<Value, String> {
+    fn call(&self, command: &str, parameters: &Value) -> anyhow::Result<Value> {
         // One command is under way at a time, so all can have the number 1.
         let message = json!([0, 1, command, parameters]).to_string();
         let packet = format!("{}:{message}", message.len());
         let response =
             (&self.connection).write_all(packet.as_bytes()).and_then(|()| self.receive());
-        let response = response.map_err(|error| format!("{command}: {error}"))?;
-        if !response[2].is_null() {
-            return Err(format!("{command}: {}", response[2]));
-        }
+        let response = response.map_err(|error| anyhow!("{command}: {error}"))?;
+        ensure!(response[2].is_null(), "{command}: {}", response[2]);
         // Some results are wrapped in an object.
         Ok(response[3].get("value").unwrap_or(&response[3]).clone())
     }

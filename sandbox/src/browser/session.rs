@@ -73,7 +73,7 @@ impl Browser {
         method: reqwest::Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, String> {
+    ) -> anyhow::Result<Value> {
         match &self.engine {
             Engine::Chromium(chromium) => chromium.respond(method, path, body),
             Engine::Firefox(firefox) => firefox.respond(&method, path, body),
@@ -88,7 +88,7 @@ impl Browser {
         self.send(reqwest::Method::POST, path, Some(body))
     }
 
-    pub(super) fn try_post(&self, path: &str, body: &Value) -> Result<Value, String> {
+    pub(super) fn try_post(&self, path: &str, body: &Value) -> anyhow::Result<Value> {
         self.respond(reqwest::Method::POST, path, Some(body))
     }
 
@@ -96,7 +96,7 @@ impl Browser {
         self.send(reqwest::Method::GET, path, None)
     }
 
-    pub(super) fn try_get(&self, path: &str) -> Result<Value, String> {
+    pub(super) fn try_get(&self, path: &str) -> anyhow::Result<Value> {
         self.respond(reqwest::Method::GET, path, None)
     }
 

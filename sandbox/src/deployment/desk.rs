@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
@@ -32,10 +33,10 @@ impl Desk {
     }
 
     /// Loads the desk of a running deployment. The error says in one line what to do.
-    pub fn open(root: &Path) -> Result<Self, String> {
+    pub fn open(root: &Path) -> anyhow::Result<Self> {
         let path = root.join(FILE);
         let why = |what: &dyn std::fmt::Display| {
-            format!(
+            anyhow!(
                 "No deployment is running in {} ({what}). Start one with: make quick-start",
                 root.display()
             )

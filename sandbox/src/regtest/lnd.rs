@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use anyhow::{anyhow, bail};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 
@@ -137,26 +138,25 @@ impl Lnd {
         self.data().join("data/chain/bitcoin/regtest/admin.macaroon")
     }
 
-    fn authorized(&self, request: RequestBuilder) -> Result<RequestBuilder, String> {
-        let macaroon = std::fs::read(self.macaroon()).map_err(|error| error.to_string())?;
+    fn authorized(&self, request: RequestBuilder) -> anyhow::Result<RequestBuilder> {
+        let macaroon = std::fs::read(self.macaroon())?;
         Ok(request.header("Grpc-Metadata-macaroon", hex::encode(macaroon)))
     }
 
     /// Calls the REST API: by POST if there is a body. Returns the last response of a stream.
-    pub fn call(&self, path: &str, body: Option<&Value>) -> Result<Value, String> {
+    pub fn call(&self, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let url = format!("{}{path}", self.url());
         let request = self.authorized(match body {
             Some(body) => self.http.post(url).json(body),
             None => self.http.get(url),
         })?;
-        let responded = self.runtime.block_on(async { request.send().await?.text().await });
-        let response = responded.map_err(|error| error.to_string())?;
+        let response = self.runtime.block_on(async { request.send().await?.text().await })?;
         let last = response.lines().last().unwrap_or_default();
         let mut last: Value =
-            serde_json::from_str(last).map_err(|error| format!("{error}: {response}"))?;
+            serde_json::from_str(last).map_err(|error| anyhow!("{error}: {response}"))?;
         // Streams wrap their responses. Errors have a code, those of streams within `error`.
         if last["error"].is_object() || last["code"].is_number() {
-            return Err(last.to_string());
+            bail!("{last}");
         }
         let streamed = last.get_mut("result").map(Value::take);
         Ok(streamed.unwrap_or(last))
@@ -215,7 +215,7 @@ impl Lnd {
     }
 
     /// Pays an invoice. Returns lnd's reason if it can't.
-    pub fn pay(&self, invoice: &str) -> Result<(), String> {
+    pub fn pay(&self, invoice: &str) -> anyhow::Result<()> {
         let request = json!({
             "payment_request": invoice,
             "timeout_seconds": 60,
@@ -223,7 +223,11 @@ impl Lnd {
             "no_inflight_updates": true,
         });
         let ended = self.call("/v2/router/send", Some(&request))?;
-        if ended["status"] == "SUCCEEDED" { Ok(()) } else { Err(text(&ended["failure_reason"])) }
+        if ended["status"] == "SUCCEEDED" {
+            Ok(())
+        } else {
+            Err(anyhow!(text(&ended["failure_reason"])))
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
-use strongroom_domain::Network;
+use strongroom_domain::{ErrorCode, Network};
 use tokio::time::{Instant, sleep};
 
 use super::setup::SoakWallet;
@@ -17,6 +17,25 @@ use crate::withdrawals::Speaker;
 const RESPONSE: Duration = Duration::from_secs(5);
 /// Pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// Why a withdrawal could not be requested or approved.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error("{status}: {body}")]
+    Status { status: u16, body: Value },
+    #[error(transparent)]
+    Transport(reqwest::Error),
+    #[error("still failing at the time limit: {0}")]
+    TimedOut(Box<Self>),
+    #[error("no bulk approval included the proposal before the time limit")]
+    NeverListed,
+}
+
+impl RequestError {
+    fn has_code(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Status { body, .. } if body["code"] == code.id())
+    }
+}
 
 /// The client's view of a withdrawal.
 #[derive(Clone, Debug)]
@@ -96,7 +115,7 @@ impl Payer {
         };
         match self.request_and_approve(&mut withdrawal, number).await {
             Ok(()) => withdrawal.approved = true,
-            Err(reason) => withdrawal.refused = Some(reason),
+            Err(error) => withdrawal.refused = Some(error.to_string()),
         }
         withdrawal
     }
@@ -105,7 +124,7 @@ impl Payer {
         &self,
         withdrawal: &mut SoakWithdrawal,
         number: usize,
-    ) -> Result<(), String> {
+    ) -> Result<(), RequestError> {
         let mut body = self.wallets[withdrawal.wallet].clone();
         body["amount"] = json!(withdrawal.amount.to_string());
         let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
@@ -146,14 +165,14 @@ impl Payer {
         proposal: &str,
         approver: &Speaker,
         withdrawal: &mut SoakWithdrawal,
-    ) -> Result<(), String> {
+    ) -> Result<(), RequestError> {
         let path = "/approvals/bulk";
         let key = approver.key.as_ref().expect("an approver");
         let read_list = || self.http.get(format!("{}/api/v1{path}", self.url));
         let read_own = || self.http.get(format!("{}/api/v1/approvals/{proposal}", self.url));
         while !has_approved(&self.insist(read_own, approver, withdrawal).await?, approver) {
             if Instant::now() >= self.until {
-                return Err("no list had it in the end".to_owned());
+                return Err(RequestError::NeverListed);
             }
             let shown = self.insist(read_list, approver, withdrawal).await?;
             let Some(approval_message) = shown["approval_message"].as_str() else {
@@ -167,7 +186,7 @@ impl Payer {
             });
             // If one of the proposals was paid meanwhile, the list is refused, and the next one lacks it.
             if let Err(refusal) = self.post(path, &body, approver, withdrawal).await
-                && !refusal.contains("proposal-not-open")
+                && !refusal.has_code(ErrorCode::ProposalNotOpen)
             {
                 return Err(refusal);
             }
@@ -181,7 +200,7 @@ impl Payer {
         body: &Value,
         speaker: &Speaker,
         withdrawal: &mut SoakWithdrawal,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RequestError> {
         let key = fresh_key();
         let request = || {
             let request = self.http.post(format!("{}/api/v1{path}", self.url));
@@ -196,18 +215,20 @@ impl Payer {
         request: impl Fn() -> RequestBuilder,
         speaker: &Speaker,
         withdrawal: &mut SoakWithdrawal,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RequestError> {
         loop {
-            let reason = match self.once(request(), speaker).await {
+            let last_error = match self.once(request(), speaker).await {
                 Ok((200..300, body)) => return Ok(body),
                 // Worth repeating: the server is unavailable, or its read model doesn't have the
                 // transfer yet.
-                Ok((status @ (404 | 409 | 429 | 500..), body)) => format!("{status}: {body}"),
-                Ok((status, body)) => return Err(format!("{status}: {body}")),
-                Err(error) => error.to_string(),
+                Ok((status @ (404 | 409 | 429 | 500..), body)) => {
+                    RequestError::Status { status, body }
+                }
+                Ok((status, body)) => return Err(RequestError::Status { status, body }),
+                Err(error) => RequestError::Transport(error),
             };
             if Instant::now() >= self.until {
-                return Err(format!("no response in the end: {reason}"));
+                return Err(RequestError::TimedOut(Box::new(last_error)));
             }
             withdrawal.repeated += 1;
             sleep(PAUSE).await;

@@ -115,7 +115,7 @@ fn rob(root: &Path, command: Option<&str>) -> i32 {
 
 /// Returns what is needed to act as the users of the deployment that runs in this directory.
 fn desk(root: &Path) -> Desk {
-    Desk::open(root).unwrap_or_else(|why| give_up(&why))
+    Desk::open(root).unwrap_or_else(|error| give_up(&error.to_string()))
 }
 
 /// For errors that the user can repair: one line without a backtrace.

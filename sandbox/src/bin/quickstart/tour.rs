@@ -347,7 +347,7 @@ fn attend_until_signal(strongroom: &Deployment, is_background: bool) {
     } else {
         println!("\nStop everything with Ctrl-C.");
     }
-    let mut last_problem = String::new();
+    let mut last_problem = None;
     loop {
         let is_over = runtime.block_on(async {
             tokio::select! {
@@ -359,11 +359,11 @@ fn attend_until_signal(strongroom: &Deployment, is_background: bool) {
         if is_over {
             return;
         }
-        if let Err(problem) = strongroom.attend()
-            && problem != last_problem
+        if let Err(problem) = strongroom.attend().map_err(|error| error.to_string())
+            && last_problem.as_ref() != Some(&problem)
         {
             eprintln!("{problem}");
-            last_problem = problem;
+            last_problem = Some(problem);
         }
     }
 }

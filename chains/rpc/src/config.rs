@@ -6,6 +6,7 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -14,7 +15,7 @@ use rustls::ClientConfig;
 use serde::Deserialize;
 use strongroom_domain::{Network, governance::TlsPublicKey};
 
-use crate::{ChainNode, Credentials, Endpoint, connect};
+use crate::{ChainNode, ConnectError, Credentials, Endpoint, EndpointError, connect};
 
 /// The connection and scanning settings for one network's node.
 #[derive(Clone, Debug, Deserialize)]
@@ -45,12 +46,46 @@ pub struct NodeConfig {
 
 /// An invalid `[[nodes]]` entry.
 #[derive(Debug, thiserror::Error)]
-#[error("[[nodes]] {network}: {reason}")]
+#[error("[[nodes]] {network}: {kind}")]
 pub struct NodeConfigError {
     /// The entry's network.
     pub network: Network,
     /// What is wrong with the entry.
-    pub reason: String,
+    pub kind: NodeConfigErrorKind,
+}
+
+/// The cause of a [`NodeConfigError`].
+#[derive(Debug, thiserror::Error)]
+pub enum NodeConfigErrorKind {
+    /// The URL is invalid.
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
+    /// The credential settings are incomplete or contradictory.
+    #[error("set either cookie_file, or both user and password_file, or none of them")]
+    Credentials,
+    /// The password file is missing or unreadable.
+    #[error("can't read the password file {file}: {error}")]
+    PasswordFile {
+        /// The configured path.
+        file: PathBuf,
+        /// The error from opening it.
+        error: io::Error,
+    },
+    /// The entry has a `gate_key`, but no TLS with which to verify it.
+    #[error("with a gate_key, url must begin with https://")]
+    GateWithoutTls,
+    /// The entry has a `gate_key`, but the caller lacks the server's TLS key.
+    #[error("this process can't use a gate_key: only the custody server connects to a gate")]
+    GateUnsupported,
+    /// The TLS configuration for the gate could not be built.
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+    /// The client could not be created.
+    #[error(transparent)]
+    Connect(Box<ConnectError>),
+    /// An earlier entry has the same network.
+    #[error("it is configured twice: configure one node for each network")]
+    Duplicate,
 }
 
 impl NodeConfig {
@@ -71,40 +106,39 @@ impl NodeConfig {
     /// HTTPS, or repeats a network.
     pub fn clients(
         configured: &[Self],
-        pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, String>,
+        pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, NodeConfigErrorKind>,
     ) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>, NodeConfigError> {
         let mut clients = BTreeMap::new();
         for node in configured {
             let network = node.network;
-            let refuse = |reason: String| NodeConfigError { network, reason };
+            let refuse = |kind: NodeConfigErrorKind| NodeConfigError { network, kind };
             let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
-            let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
+            let mut endpoint = endpoint.map_err(|error| refuse(error.into()))?;
             if let Some(gate_key) = node.gate_key {
                 // Without TLS the key would never be verified, and an attacker could impersonate
                 // the gate.
                 if !node.url.starts_with("https://") {
-                    return Err(refuse("with a gate_key, url must begin with https://".to_owned()));
+                    return Err(refuse(NodeConfigErrorKind::GateWithoutTls));
                 }
                 endpoint = endpoint.with_tls(pin(gate_key).map_err(refuse)?);
             }
-            let client = connect(network, endpoint).map_err(|error| refuse(error.to_string()))?;
+            let client = connect(network, endpoint)
+                .map_err(|error| refuse(NodeConfigErrorKind::Connect(Box::new(error))))?;
             if clients.insert(network, client).is_some() {
-                let reason = "it is configured twice: configure one node for each network";
-                return Err(refuse(reason.to_owned()));
+                return Err(refuse(NodeConfigErrorKind::Duplicate));
             }
         }
         Ok(clients)
     }
 
-    fn credentials(&self) -> Result<Credentials, String> {
+    fn credentials(&self) -> Result<Credentials, NodeConfigErrorKind> {
         match (&self.cookie_file, &self.user, &self.password_file) {
             (None, None, None) => Ok(Credentials::None),
             (Some(cookie), None, None) => Ok(Credentials::CookieFile(cookie.clone())),
             (None, Some(user), Some(file)) => {
                 Ok(Credentials::PasswordFile { user: user.clone(), file: file.clone() })
             }
-            _ => Err("set either cookie_file, or both user and password_file, or none of them"
-                .to_owned()),
+            _ => Err(NodeConfigErrorKind::Credentials),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! An [`Endpoint`] holds only the path of the password file. The password is read for each call.
 
 use std::fmt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,14 +95,14 @@ impl Endpoint {
     }
 
     /// Reads the credentials from their file. Returns `None` if the node requires none.
-    pub(crate) async fn login(&self) -> Result<Option<Login>, String> {
+    pub(crate) async fn login(&self) -> Result<Option<Login>, CredentialsError> {
         match &self.credentials {
             Credentials::None => Ok(None),
             Credentials::CookieFile(file) => {
                 let line = first_line(file).await?;
-                let (user, password) = line.split_once(':').ok_or_else(|| {
-                    format!("{} has no line of the form user:password", file.display())
-                })?;
+                let (user, password) = line
+                    .split_once(':')
+                    .ok_or_else(|| CredentialsError::InvalidCookie { file: file.clone() })?;
                 let password = Zeroizing::new(password.to_owned());
                 Ok(Some(Login { user: user.to_owned(), password }))
             }
@@ -119,6 +120,15 @@ impl fmt::Debug for Endpoint {
     }
 }
 
+/// Why the credentials could not be loaded. Never includes the file's contents.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CredentialsError {
+    #[error("can't read its credentials file {file}: {error}")]
+    Read { file: PathBuf, error: io::Error },
+    #[error("{file} has no line of the form user:password")]
+    InvalidCookie { file: PathBuf },
+}
+
 /// The credentials for one call. The HTTP client doesn't print them, but it doesn't zeroize its
 /// copy either.
 pub(crate) struct Login {
@@ -126,11 +136,11 @@ pub(crate) struct Login {
     pub(crate) password: Zeroizing<String>,
 }
 
-async fn first_line(file: &Path) -> Result<Zeroizing<String>, String> {
+async fn first_line(file: &Path) -> Result<Zeroizing<String>, CredentialsError> {
     let text = tokio::fs::read_to_string(file)
         .await
         .map(Zeroizing::new)
-        .map_err(|error| format!("its credentials file {}: {error}", file.display()))?;
+        .map_err(|error| CredentialsError::Read { file: file.to_owned(), error })?;
     Ok(Zeroizing::new(text.lines().next().unwrap_or_default().to_owned()))
 }
 

@@ -1,7 +1,8 @@
 //! The errors of creating and calling node clients. They never contain credentials, so they are
 //! safe to log.
 
-use strongroom_domain::Network;
+use strongroom_chains::AddressError;
+use strongroom_domain::{BlockHash, Network, Txid};
 
 /// Why a client could not be created for a network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -72,6 +73,40 @@ impl NodeError {
     pub fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable { .. })
     }
+}
+
+/// What is wrong with a part of a response. The client adds the node and the method, and reports it
+/// as [`NodeError::Malformed`].
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ResponseError {
+    #[error("'{text:.40}' is not an amount in coins with at most 8 decimals")]
+    InvalidAmount { text: String },
+    #[error("expected a hash of 64 hexadecimal digits, not '{text:.80}'")]
+    InvalidHash { text: String },
+    #[error("expected 0x and at most 64 hexadecimal digits, not '{text:.80}'")]
+    InvalidFelt { text: String },
+    #[error("{text}: {error}")]
+    InvalidAddress { text: String, error: AddressError },
+    #[error("the field `{field}` is not hexadecimal")]
+    NotHex { field: &'static str },
+    #[error("requested block {expected}, but received block {actual}")]
+    WrongBlock { expected: BlockHash, actual: BlockHash },
+    #[error("the fields `tx` and `rawtx` are both missing")]
+    MissingTransactions,
+    #[error("transaction {0} lacks the `hex` field needed to detect CashTokens")]
+    MissingRawTransaction(Txid),
+    #[error("the receipt belongs to transaction {0}")]
+    WrongReceipt(Txid),
+    #[error("the receipt's status is neither 0 nor 1")]
+    InvalidReceiptStatus,
+    #[error("the transferred amount doesn't fit in 128 bits")]
+    AmountOverflow,
+    #[error("the token contract debited more than the transfer's amount")]
+    TokenDebitedMore,
+    #[error("the token contract debited less than the transfer's amount")]
+    TokenDebitedLess,
+    #[error("the token contract debited the transfer's amount, but paid nothing to the payee")]
+    TokenPayeeUnpaid,
 }
 
 /// Maps "not found" errors to `None`. `means_absent` recognizes them by the node's code and

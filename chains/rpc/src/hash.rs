@@ -3,6 +3,8 @@
 
 use serde::Deserialize;
 
+use crate::error::ResponseError;
+
 /// A 32-byte hash in a response, normalized. `T` is what it identifies: a `Txid`, a `BlockHash`, or a plain string for
 /// a log topic.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -10,23 +12,23 @@ use serde::Deserialize;
 pub(crate) struct Hash<T = String>(pub(crate) T);
 
 impl<T: From<String>> TryFrom<String> for Hash<T> {
-    type Error = String;
+    type Error = ResponseError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, ResponseError> {
         let digits = text.strip_prefix("0x").unwrap_or(&text);
         if digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             Ok(Self(digits.to_ascii_lowercase().into()))
         } else {
-            Err(format!("expected a hash of 64 hexadecimal digits, not '{digits:.80}'"))
+            Err(ResponseError::InvalidHash { text })
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Hash;
+    use super::{Hash, ResponseError};
 
-    fn read(text: &str) -> Result<Hash, String> {
+    fn read(text: &str) -> Result<Hash, ResponseError> {
         Hash::try_from(text.to_owned())
     }
 
@@ -41,7 +43,7 @@ mod tests {
     #[test]
     fn a_hash_must_have_32_bytes() {
         for text in ["", "0x", "53", "zz"] {
-            assert!(read(text).unwrap_err().contains("64 hexadecimal digits"), "{text}");
+            assert_eq!(read(text), Err(ResponseError::InvalidHash { text: text.to_owned() }));
         }
         assert!(read(&"zz".repeat(32)).is_err());
         assert!(read(&"53".repeat(33)).is_err());

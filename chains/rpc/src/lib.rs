@@ -64,7 +64,7 @@ pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
 pub use cardano::CardanoNode;
 pub use compare::{COPY_BATCH, ScanResult, WalletScan};
-pub use config::{NodeConfig, NodeConfigError};
+pub use config::{NodeConfig, NodeConfigError, NodeConfigErrorKind};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;

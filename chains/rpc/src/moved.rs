@@ -5,6 +5,8 @@
 
 use strongroom_domain::Amount;
 
+use crate::error::ResponseError;
+
 /// The reason given for rejecting a rebasing token such as stETH. Its transfers move shares, so the
 /// amount received can differ from the logged one by a wei, and balances grow without any transfer.
 pub(crate) const REBASING_TOKEN: &str = "its balances are shares of a pool, so they never agree with the log. Admit a form \
@@ -31,7 +33,7 @@ pub(crate) fn units(digits: &str) -> Option<u128> {
 pub(crate) fn has_moved(
     expected: Amount,
     logged: impl Iterator<Item = (Amount, bool)>,
-) -> Result<bool, String> {
+) -> Result<bool, ResponseError> {
     let mut sent = 0_u128;
     let mut received = 0_u128;
     for (amount, is_payees) in logged {
@@ -42,10 +44,10 @@ pub(crate) fn has_moved(
     }
     match (sent, received) {
         (0, _) => Ok(false),
-        (sent, 1..) if sent == expected.units() => Ok(true),
-        _ => Err(format!(
-            "expected a transfer of {expected} base units, but the token contract took {sent} and paid {received}"
-        )),
+        _ if sent > expected.units() => Err(ResponseError::TokenDebitedMore),
+        _ if sent < expected.units() => Err(ResponseError::TokenDebitedLess),
+        (_, 0) => Err(ResponseError::TokenPayeeUnpaid),
+        _ => Ok(true),
     }
 }
 
@@ -76,12 +78,12 @@ mod tests {
             (&[(100, true)][..], Ok(true)),
             (&[(97, true), (3, false)], Ok(true)),
             (&[], Ok(false)),
-            (&[(97, true)], Err(())),
-            (&[(100, false)], Err(())),
-            (&[(100, true), (3, false)], Err(())),
+            (&[(97, true)], Err(ResponseError::TokenDebitedLess)),
+            (&[(100, false)], Err(ResponseError::TokenPayeeUnpaid)),
+            (&[(100, true), (3, false)], Err(ResponseError::TokenDebitedMore)),
         ] {
             let logged = logged.iter().map(|(units, is_payees)| (Amount::new(*units), *is_payees));
-            assert_eq!(has_moved(Amount::new(100), logged).map_err(drop), expected);
+            assert_eq!(has_moved(Amount::new(100), logged), expected);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, governance::Role};
-use strongroom_rpc::{ChainNode, NodeConfig};
+use strongroom_rpc::{ChainNode, NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
@@ -75,7 +75,7 @@ fn node_clients(config: &ObserverConfig) -> Result<BTreeMap<Network, Arc<dyn Cha
             node.network
         );
     }
-    let pin = |_| Err("an observer can't use a gate_key: remove it".to_owned());
+    let pin = |_| Err(NodeConfigErrorKind::GateUnsupported);
     Ok(NodeConfig::clients(&config.nodes, pin)?)
 }
 

@@ -9,7 +9,7 @@ use strongroom_api::{
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_projections::evidence::read_controls;
-use strongroom_rpc::NodeConfigError;
+use strongroom_rpc::{NodeConfigError, NodeConfigErrorKind};
 use strongroom_secrets::read_secret;
 use strongroom_store::{LogLocation, PostgresLog};
 use strongroom_transport::TlsKey;
@@ -40,8 +40,8 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
         if let Some(file) = &node.password_file
             && let Err(error) = File::open(file)
         {
-            let reason = format!("can't read the password file {}: {error}", file.display());
-            return Err(NodeConfigError { network: node.network, reason }.into());
+            let kind = NodeConfigErrorKind::PasswordFile { file: file.clone(), error };
+            return Err(NodeConfigError { network: node.network, kind }.into());
         }
     }
     for witness in &config.witnesses {

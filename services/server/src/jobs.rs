@@ -265,9 +265,8 @@ pub(super) fn signer_endpoints(config: &Config) -> Vec<SignerEndpoint> {
 
 pub(super) fn nodes(configured: &[NodeConfig], tls: &TlsKey) -> Result<ChainNodes, ServeError> {
     let mut nodes = ChainNodes::new();
-    let clients = NodeConfig::clients(configured, |gate_key| {
-        connecting(tls, gate_key.0).map(Arc::new).map_err(|error| error.to_string())
-    })?;
+    let clients =
+        NodeConfig::clients(configured, |gate_key| Ok(Arc::new(connecting(tls, gate_key.0)?)))?;
     for (network, client) in clients {
         if let Some(warning) = network.preview_warning() {
             tracing::warn!("{warning}");

@@ -5,17 +5,18 @@
 
 use strongroom_domain::{Amount, Rounding};
 
+use crate::error::ResponseError;
+
 /// One coin has 10^8 base units.
 const DECIMALS: u8 = 8;
 
 /// Converts a JSON number of whole coins to base units. Amounts must be exact
 /// ([`Rounding::Refuse`]); fee rates may be rounded up.
-pub(super) fn base_units(number: &str, rounding: Rounding) -> Result<u64, String> {
+pub(super) fn base_units(number: &str, rounding: Rounding) -> Result<u64, ResponseError> {
     let amount = Amount::from_json_number(number, DECIMALS, rounding);
-    amount.and_then(|amount| u64::try_from(amount.units()).ok()).ok_or_else(|| {
-        let shown: String = number.chars().take(40).collect();
-        format!("'{shown}' is not an amount in coins with at most 8 decimals")
-    })
+    amount
+        .and_then(|amount| u64::try_from(amount.units()).ok())
+        .ok_or_else(|| ResponseError::InvalidAmount { text: number.to_owned() })
 }
 
 #[cfg(test)]

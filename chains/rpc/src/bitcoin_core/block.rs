@@ -16,6 +16,7 @@ use strongroom_domain::wallet::OutPoint;
 use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
 use super::amount::base_units;
+use crate::error::ResponseError;
 use crate::hash::Hash;
 use crate::port::{self, IncomingPayment, IsOurs};
 
@@ -105,10 +106,11 @@ impl Transaction {
     ///
     /// In the raw transaction, tokens are a prefix of the script, which then has no address. So an
     /// output is kept only if the JSON and the raw bytes yield the same address.
-    fn remove_cashtokens(&mut self, chain: &Chain) -> Result<(), String> {
-        let raw = self.raw.as_ref().ok_or_else(|| {
-            format!("transaction {} lacks the `hex` field needed to detect CashTokens", self.id)
-        })?;
+    fn remove_cashtokens(&mut self, chain: &Chain) -> Result<(), ResponseError> {
+        let raw = self
+            .raw
+            .as_ref()
+            .ok_or_else(|| ResponseError::MissingRawTransaction(self.id.clone()))?;
         let Ok(signed) = decode_signed(chain, raw.as_slice()) else {
             tracing::error!(
                 transaction = self.id.as_str(),
@@ -233,16 +235,15 @@ pub(super) fn read(
     response: Response,
     expected: &BlockHash,
     chain: &Chain,
-) -> Result<Option<Block>, String> {
+) -> Result<Option<Block>, ResponseError> {
     let Hash(hash) = response.hash;
     if hash != *expected {
-        return Err(format!("requested block {expected}, but received block {hash}"));
+        return Err(ResponseError::WrongBlock { expected: expected.clone(), actual: hash });
     }
     if response.confirmations < 1 {
         return Ok(None);
     }
-    let listed =
-        response.core.or(response.btcd).ok_or("the fields tx and rawtx are both missing")?;
+    let listed = response.core.or(response.btcd).ok_or(ResponseError::MissingTransactions)?;
     let mut transactions: Vec<_> = listed.into_iter().map(transaction).collect();
     if chain.cash {
         for transaction in &mut transactions {
@@ -279,13 +280,13 @@ pub(super) fn transaction(response: TransactionResponse) -> Transaction {
 
 #[cfg(test)]
 mod tests {
-    use super::{Block, Chain, Response};
+    use super::{Block, Chain, Response, ResponseError};
     use serde_json::json;
     use strongroom_domain::Network;
 
     const HASH: &str = "6958dce1e800ad1ae807a6d54e2d954cae1bd347b255eb7f53d33b88d7cd172b";
 
-    fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
+    fn read(response: Response, expected: &str) -> Result<Option<Block>, ResponseError> {
         super::read(
             response,
             &expected.into(),
@@ -369,7 +370,8 @@ mod tests {
 
     #[test]
     fn the_response_for_another_block_is_refused() {
-        assert!(read(response("", "", 1), &format!("00{}", &HASH[2..])).is_err());
+        let result = read(response("", "", 1), &format!("00{}", &HASH[2..]));
+        assert!(matches!(result, Err(ResponseError::WrongBlock { .. })));
     }
 
     #[test]

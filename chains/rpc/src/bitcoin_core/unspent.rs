@@ -6,7 +6,7 @@
 //! calls `gettxout` for each UTXO recorded in the event log.
 
 use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};
-use crate::{NodeError, OnChainBalance, OnChainBalances, hash::Hash};
+use crate::{NodeError, OnChainBalance, OnChainBalances, error::ResponseError, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 use std::time::Duration;
@@ -62,9 +62,8 @@ pub(super) async fn scan(
     let result =
         absent_if(result, |code, message| code == -8 && message.contains("already in progress"));
     let Some(response) = result? else { return Ok(None) };
-    let malformed = |reason: &str| node.rpc.malformed(SCAN, reason);
     if !response.success {
-        return Err(malformed("the scan was aborted"));
+        return Err(node.rpc.malformed(SCAN, "the scan was aborted"));
     }
     let at = if let Some((height, Hash(hash))) = response.height.zip(response.bestblock) {
         BlockRef { height, hash }
@@ -81,7 +80,7 @@ pub(super) async fn scan(
         let outpoint = OutPoint { txid: unspent.txid.0, vout: unspent.vout };
         let confirmations = at.height.saturating_add(1).saturating_sub(unspent.height);
         let read = utxo(node, outpoint, &unspent.amount, &unspent.script, confirmations);
-        held.extend(read.map_err(|reason| malformed(&reason))?);
+        held.extend(read.map_err(|error| node.rpc.malformed(SCAN, &error))?);
     }
     Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
 }
@@ -93,9 +92,10 @@ fn utxo(
     amount: &RawValue,
     script: &str,
     confirmations: u64,
-) -> Result<Option<OnChainBalance>, String> {
+) -> Result<Option<OnChainBalance>, ResponseError> {
     let amount = Amount::new(base_units(amount.get(), Rounding::Refuse)?.into());
-    let script = hex::decode(script).map_err(|_| "a script is not hexadecimal".to_owned())?;
+    let script =
+        hex::decode(script).map_err(|_| ResponseError::NotHex { field: "scriptPubKey" })?;
     let asset = node.chain.network.native_asset();
     Ok(address_of_script(node.chain, &script).map(|address| {
         let outpoint = Some(outpoint);

@@ -11,6 +11,7 @@ use strongroom_domain::{Address, BlockHash, Network, Txid};
 
 use super::quantity::Quantity;
 use super::token::Log;
+use crate::error::ResponseError;
 use crate::hash::Hash;
 use crate::moved::units;
 
@@ -37,15 +38,16 @@ pub(super) struct Transaction {
 
 impl Transaction {
     /// Returns the wei that the transaction moves if it succeeds, saturating at 2^128 - 1.
-    pub(super) fn value(&self) -> Result<u128, String> {
+    pub(super) fn value(&self) -> Result<u128, ResponseError> {
         let value = self.value.strip_prefix("0x").and_then(units);
-        value.ok_or_else(|| "a transaction's value is not a hexadecimal number".to_owned())
+        value.ok_or(ResponseError::NotHex { field: "value" })
     }
 }
 
 /// Normalizes an address, which nodes return in lowercase, to the canonical form in the event log.
-pub(super) fn address(network: Network, text: &str) -> Result<Address, String> {
-    parse_address(network, text).map_err(|error| format!("{text}: {error}"))
+pub(super) fn address(network: Network, text: &str) -> Result<Address, ResponseError> {
+    parse_address(network, text)
+        .map_err(|error| ResponseError::InvalidAddress { text: text.to_owned(), error })
 }
 
 /// The fields that every transaction's receipt has.
@@ -90,13 +92,13 @@ pub(super) struct Receipt {
 impl Receipt {
     /// Returns `false` if the transaction `id` reverted. Fails if the receipt belongs to another
     /// transaction, or has no valid status.
-    pub(super) fn succeeded(&self, id: &Txid) -> Result<bool, String> {
+    pub(super) fn succeeded(&self, id: &Txid) -> Result<bool, ResponseError> {
         match self.outcome.status {
             _ if self.outcome.id() != id => {
-                Err(format!("the receipt belongs to transaction {}", self.outcome.id()))
+                Err(ResponseError::WrongReceipt(self.outcome.id().clone()))
             }
             Some(Quantity(status @ (0 | 1))) => Ok(status == 1),
-            _ => Err("its status is neither 0 nor 1".to_owned()),
+            _ => Err(ResponseError::InvalidReceiptStatus),
         }
     }
 

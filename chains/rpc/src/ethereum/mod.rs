@@ -17,6 +17,7 @@ use crate::{
     BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
     RejectionReason, ScanScope, TransactionStatus,
     collector::PaymentCollector,
+    error::ResponseError,
     hash::Hash,
     port,
     progress::ScanProgress,
@@ -102,7 +103,8 @@ impl EthereumNode {
             None => None,
         };
         let Some(receipt) = receipt else { return Ok(TransactionStatus::InMempool) };
-        let malformed = |reason: String| self.rpc.malformed(RECEIPT, &format!("{id}: {reason}"));
+        let malformed =
+            |reason: ResponseError| self.rpc.malformed(RECEIPT, &format!("{id}: {reason}"));
         let succeeded = receipt.succeeded(id).map_err(malformed)?
             && call.has_moved(self.chain.network, &receipt.outcome.logs).map_err(malformed)?;
         let cost = self.cost(&receipt).await?;
@@ -153,7 +155,7 @@ impl EthereumNode {
         let has_tokens = tokens.on(network).next().is_some() && !block.transactions.is_empty();
         let mut outcomes = if has_tokens { self.outcomes(height).await? } else { BTreeMap::new() };
         let mut payments = PaymentCollector::new(network, tokens, is_ours);
-        let malformed = |reason: String| self.rpc.malformed(BY_NUMBER, &reason);
+        let malformed = |reason: ResponseError| self.rpc.malformed(BY_NUMBER, &reason);
         for transaction in &block.transactions {
             let wei = transaction.value().map_err(malformed)?;
             let to = transaction.to.as_ref().map(|to| address(network, to)).transpose();

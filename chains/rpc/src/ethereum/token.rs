@@ -9,6 +9,7 @@ use crate::{
     NodeError,
     abi::{IERC20, IERC721, IERC1155, IRebasing, parse_topics},
     collector::PaymentCollector,
+    error::ResponseError,
     hash::Hash,
     moved::{REBASING_TOKEN, has_moved, units},
 };
@@ -117,9 +118,9 @@ pub(super) struct TokenCall {
 impl TokenCall {
     /// Returns whether the logs show the token transfer that the calldata requested. Always `true`
     /// for other transactions, such as native transfers, which either succeed or revert.
-    pub(super) fn has_moved(&self, network: Network, logs: &[Log]) -> Result<bool, String> {
+    pub(super) fn has_moved(&self, network: Network, logs: &[Log]) -> Result<bool, ResponseError> {
         let data = hex::decode(self.input.trim_start_matches("0x"));
-        let data = data.map_err(|_| "its call data is not hexadecimal")?;
+        let data = data.map_err(|_| ResponseError::NotHex { field: "input" })?;
         let (Some(contract), Some(Transfer { moved, to, amount, .. })) =
             (&self.to, read_transfer(&data))
         else {
@@ -291,7 +292,7 @@ mod tests {
         })
     }
 
-    fn has_moved(call: &TokenCall, logs: &[Value]) -> Result<bool, String> {
+    fn has_moved(call: &TokenCall, logs: &[Value]) -> Result<bool, ResponseError> {
         let logs: Vec<Log> = serde_json::from_value(json!(logs)).unwrap();
         call.has_moved(Network::POLYGON, &logs)
     }

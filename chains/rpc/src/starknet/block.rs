@@ -7,6 +7,7 @@ use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at, felt::Felt
 use crate::{
     NodeError, TransactionStatus,
     collector::PaymentCollector,
+    error::ResponseError,
     moved::has_moved,
     port::{IsOurs, ScannedBlock},
 };
@@ -126,12 +127,11 @@ impl Event {
 impl Sent {
     /// Returns whether the events show the token transfer that the calldata requested. `true` if
     /// the transaction made no call.
-    fn has_moved(&self, network: Network, receipt: &Receipt) -> Result<bool, String> {
+    fn has_moved(&self, network: Network, receipt: &Receipt) -> Result<bool, ResponseError> {
         // The calldata is: number of calls, contract, selector, number of arguments, payee, and the
         // low and high halves of the amount.
         let [_, token, _, _, to, amount, _] = *self.calldata.as_slice() else { return Ok(true) };
-        let expected_amount =
-            Amount::new(amount.units().ok_or("it pays more than 2^128 base units")?);
+        let expected_amount = Amount::new(amount.units().ok_or(ResponseError::AmountOverflow)?);
         let moved = receipt.events.iter().filter_map(Event::moved);
         let own_movements = moved.filter(|movement| {
             movement.token == token && Some(movement.from) == self.sender_address

@@ -4,19 +4,21 @@
 use serde::Deserialize;
 use strongroom_chains::starknet::Word;
 
+use crate::error::ResponseError;
+
 /// A big-endian value of at most 256 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Felt(pub(super) Word);
 
 impl TryFrom<String> for Felt {
-    type Error = String;
+    type Error = ResponseError;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        let refuse = || format!("expected 0x and at most 64 hexadecimal digits, not '{text:.80}'");
-        let digits = text.strip_prefix("0x").ok_or_else(refuse)?;
+    fn try_from(text: String) -> Result<Self, ResponseError> {
+        let invalid = || ResponseError::InvalidFelt { text: text.clone() };
+        let digits = text.strip_prefix("0x").ok_or_else(invalid)?;
         let mut word = [0; 32];
-        hex::decode_to_slice(format!("{digits:0>64}"), &mut word).map_err(|_| refuse())?;
+        hex::decode_to_slice(format!("{digits:0>64}"), &mut word).map_err(|_| invalid())?;
         Ok(Self(word))
     }
 }

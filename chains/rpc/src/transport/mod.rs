@@ -272,7 +272,8 @@ impl Transport {
         method: &str,
         mut request: reqwest::RequestBuilder,
     ) -> Result<(u16, Vec<u8>), NodeError> {
-        let login = self.endpoint.login().await.map_err(|reason| self.unavailable(reason))?;
+        let login =
+            self.endpoint.login().await.map_err(|error| self.unavailable(error.to_string()))?;
         if let Some(Login { user, password }) = login {
             request = if let RpcStyle::JsonRpc(_) = self.style {
                 request.basic_auth(user, Some(password.as_str()))
@@ -372,9 +373,13 @@ impl Transport {
         NodeError::Unavailable { node: self.endpoint.name(), reason: reason.into() }
     }
 
-    pub(crate) fn malformed(&self, method: &str, reason: &str) -> NodeError {
+    pub(crate) fn malformed(&self, method: &str, reason: &(impl ToString + ?Sized)) -> NodeError {
         let node = self.endpoint.name();
-        NodeError::Malformed { node, method: method.to_owned(), reason: shorten(reason) }
+        NodeError::Malformed {
+            node,
+            method: method.to_owned(),
+            reason: shorten(&reason.to_string()),
+        }
     }
 
     pub(crate) fn rejected(&self, method: &str, code: i64, message: &str) -> NodeError {

@@ -7,7 +7,7 @@ use clap::Args;
 use strongroom_api::config::Config;
 use strongroom_cli::{CliOutput, wait_for};
 use strongroom_http::direct_client;
-use strongroom_rpc::NodeConfig;
+use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::free_disk_bytes;
 use tokio::{
     net::TcpStream,
@@ -145,7 +145,7 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
 }
 
 async fn node_height(node: &NodeConfig) -> Result<u64> {
-    let no_gate = |_| Err("only the server can ask a gate".to_owned());
+    let no_gate = |_| Err(NodeConfigErrorKind::GateUnsupported);
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
     let client = clients.get(&node.network).context("it has no client")?;
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;

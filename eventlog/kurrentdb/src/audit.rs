@@ -95,7 +95,7 @@ impl KurrentAudit {
             let position = record::position(event.revision)?;
             if let Some(outcome) = record::outcome(position, &event)? {
                 let stored = outcome.stored(Some(position));
-                let stored = stored.map_err(|why| ReadError::corrupt(position, why))?;
+                let stored = stored.map_err(|error| error.at(position))?;
                 outcomes.push(RawOutcome::from_stored(outcome.caller, outcome.key, stored));
             }
         }

@@ -17,7 +17,7 @@ use strongroom_store::{OpenError, Password, ReadError};
 use tokio::time::{sleep, timeout};
 
 use super::address::Address;
-use super::record::Event;
+use super::record::{Event, EventError};
 use super::refusals::tombstone;
 
 /// The delay between retries.
@@ -73,6 +73,12 @@ pub(super) enum AppendFailure {
     Unknown(String),
 }
 
+impl From<EventError> for AppendFailure {
+    fn from(error: EventError) -> Self {
+        Self::Unknown(error.to_string())
+    }
+}
+
 /// A lazily opened connection to the server, which is reopened after a failure.
 pub(super) struct Connection {
     pub(super) address: Address,
@@ -111,12 +117,12 @@ impl Connection {
     }
 
     /// Returns the current client, creating one if necessary.
-    fn client(&self) -> Result<Client, String> {
+    fn client(&self) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
         let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(client) = &*client {
             return Ok(client.clone());
         }
-        let made = Client::new(self.address.settings.clone()).map_err(|error| error.to_string())?;
+        let made = Client::new(self.address.settings.clone())?;
         Ok(client.insert(made).clone())
     }
 
@@ -176,7 +182,7 @@ impl Connection {
         // Retry less often than for an append, because a failed read doesn't stop the log.
         for (_, pause) in (0..=self.address.retries.min(3)).zip(BACKOFF.build()) {
             match self.client() {
-                Err(error) => reason = error,
+                Err(error) => reason = error.to_string(),
                 Ok(client) => match timeout(deadline, client.read_stream(stream, &options)).await {
                     Ok(Ok(stream)) => return Ok(EventReader { stream, deadline }),
                     Ok(Err(error)) => match read_failure(&error) {
@@ -249,7 +255,7 @@ impl Connection {
         options: &AppendToStreamOptions,
         events: &[Event],
     ) -> Result<u64, AppendFailure> {
-        let client = self.client().map_err(AppendFailure::Unknown)?;
+        let client = self.client().map_err(|error| AppendFailure::Unknown(error.to_string()))?;
         let data: Vec<_> = events.iter().map(Event::event_data).collect();
         let call = client.append_to_stream(stream, options, data);
         let response = timeout(self.address.deadline, call).await;

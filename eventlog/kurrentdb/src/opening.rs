@@ -97,17 +97,14 @@ impl Rebuilt {
         }
         let (entry, _) = record::lines(event);
         self.chain.extend(entry, &event.data)?;
-        record::check_id(event).map_err(|why| ReadError::corrupt(expected, why))?;
+        record::check_id(event).map_err(|error| error.at(expected))?;
         record::check_type(expected, event)?;
         if let Some(outcome) = record::outcome(expected, event)? {
-            let corrupt = |why| ReadError::corrupt(expected, why);
-            outcome.stored(Some(expected)).map_err(corrupt)?;
+            outcome.stored(Some(expected)).map_err(|error| error.at(expected))?;
             let name = record::Outcome::name(&outcome.caller, &outcome.key);
             if self.index.add_outcome(name, OutcomeLocation::Entry(expected)).is_some() {
-                return Err(corrupt(format!(
-                    "key {} of {} has two outcomes",
-                    outcome.key, outcome.caller
-                )));
+                let reason = format!("key {} of {} has two outcomes", outcome.key, outcome.caller);
+                return Err(ReadError::corrupt(expected, reason));
             }
         }
         let leaf = self.chain.head().leaf;

@@ -133,7 +133,7 @@ impl Shared {
             .ok_or_else(|| {
                 ReadError::corrupt(position, "its outcome was changed since the log was opened")
             })?;
-        outcome.stored(Some(position)).map(Some).map_err(|why| ReadError::corrupt(position, why))
+        outcome.stored(Some(position)).map(Some).map_err(|error| error.at(position))
     }
 }
 

@@ -17,6 +17,31 @@ use strongroom_store::backend::Row;
 use strongroom_store::{Idempotency, ReadError, Record, StoredOutcome};
 use uuid::Uuid;
 
+/// Why an event could not be encoded, or a stored one is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum EventError {
+    #[error("can't encode the event: {0}")]
+    Encode(serde_json::Error),
+    #[error("the event is corrupt: {0}")]
+    CorruptData(serde_json::Error),
+    #[error("its outcome is corrupt: {0}")]
+    CorruptOutcome(serde_json::Error),
+    #[error("its outcome is not base64: {0}")]
+    OutcomeNotBase64(base64::DecodeError),
+    #[error(
+        "the event has id {actual}, but its contents hash to {expected}: it was changed, or \
+         another program wrote it"
+    )]
+    IdMismatch { actual: Uuid, expected: Uuid },
+}
+
+impl EventError {
+    /// Reports the entry at `position` as corrupt because of this error.
+    pub(super) fn at(&self, position: Position) -> ReadError {
+        ReadError::corrupt(position, self.to_string())
+    }
+}
+
 /// An event to append. Cheap to clone, because the call may be retried.
 #[derive(Debug, Clone)]
 pub(super) struct Event {
@@ -49,18 +74,17 @@ impl Outcome {
 
     /// Decodes the outcome. `position` is that of the entry it was stored with, or `None` for a
     /// refusal.
-    pub(super) fn stored(&self, position: Option<Position>) -> Result<StoredOutcome, String> {
-        let outcome = STANDARD.decode(&self.response);
-        let outcome = outcome.map_err(|error| format!("its outcome is not base64: {error}"))?;
+    pub(super) fn stored(&self, position: Option<Position>) -> Result<StoredOutcome, EventError> {
+        let outcome = STANDARD.decode(&self.response).map_err(EventError::OutcomeNotBase64)?;
         Ok(StoredOutcome { request_sha256: self.request_sha256, outcome, position })
     }
 
-    pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
-        serde_json::from_slice(line).map_err(|error| format!("its outcome is corrupt: {error}"))
+    pub(super) fn parse(line: &[u8]) -> Result<Self, EventError> {
+        serde_json::from_slice(line).map_err(EventError::CorruptOutcome)
     }
 
-    pub(super) fn line(&self) -> Result<Vec<u8>, String> {
-        serde_json::to_vec(self).map_err(|error| error.to_string())
+    pub(super) fn line(&self) -> Result<Vec<u8>, EventError> {
+        serde_json::to_vec(self).map_err(EventError::Encode)
     }
 
     /// Returns the index key for a caller's idempotency key.
@@ -76,7 +100,7 @@ impl Outcome {
 
 impl Event {
     /// Builds the event for an entry. `outcome` is present if the request had an idempotency key.
-    pub(super) fn from_row(row: &Row, outcome: Option<&Outcome>) -> Result<Self, String> {
+    pub(super) fn from_row(row: &Row, outcome: Option<&Outcome>) -> Result<Self, EventError> {
         let r#type = command_name(&row.payload).into_owned();
         let mut metadata = row.entry.clone();
         if let Some(outcome) = outcome {
@@ -119,23 +143,19 @@ pub(super) fn lines(event: &RecordedEvent) -> (&[u8], Option<&[u8]>) {
 }
 
 /// Checks that the event's id matches its contents.
-pub(super) fn check_id(event: &RecordedEvent) -> Result<(), String> {
+pub(super) fn check_id(event: &RecordedEvent) -> Result<(), EventError> {
     let expected = id(&event.custom_metadata, &event.data);
     if event.id == expected {
         return Ok(());
     }
-    Err(format!(
-        "the event has id {}, but its contents hash to {expected}: it was changed, or another \
-        program wrote it",
-        event.id
-    ))
+    Err(EventError::IdMismatch { actual: event.id, expected })
 }
 
 /// Decodes an event as the entry at `position`, and verifies its contents, ID and type.
 pub(super) fn record(position: Position, event: &RecordedEvent) -> Result<Record, ReadError> {
     let (entry, _) = lines(event);
     let record = Record::checked(position, entry.to_vec(), event.data.to_vec())?;
-    check_id(event).map_err(|reason| ReadError::corrupt(position, reason))?;
+    check_id(event).map_err(|error| error.at(position))?;
     check_type(position, event)?;
     Ok(record)
 }
@@ -157,7 +177,7 @@ pub(super) fn outcome(
     event: &RecordedEvent,
 ) -> Result<Option<Outcome>, ReadError> {
     let (_, line) = lines(event);
-    let parse = |line| Outcome::parse(line).map_err(|why| ReadError::corrupt(position, why));
+    let parse = |line| Outcome::parse(line).map_err(|error| error.at(position));
     line.map(parse).transpose()
 }
 

@@ -15,7 +15,7 @@ use strongroom_store::{Idempotency, OpenError, RawOutcome, ReadError, StoredOutc
 use uuid::Uuid;
 
 use super::connection::{AppendFailure, Connection, ReadFailure};
-use super::record::{self, Event, Outcome};
+use super::record::{self, Event, EventError, Outcome};
 
 // The stream's event types.
 const OUTCOME: &str = "outcome";
@@ -75,7 +75,8 @@ impl Refusals {
         let server = Uuid::new_v4();
         for _ in 0..MAX_ATTEMPTS {
             self.read_new(connection, &mut refusals).await?;
-            let opened = event(OPENED, &Opened { server }).map_err(OpenError::Unavailable)?;
+            let opened = event(OPENED, &Opened { server })
+                .map_err(|error| OpenError::Unavailable(error.to_string()))?;
             match connection.append(&self.stream, self.last, &[opened]).await {
                 Ok(last) => {
                     self.last = Some(last);
@@ -113,10 +114,10 @@ impl Refusals {
                     self.corrupt(next, "the event is missing: it was truncated or scavenged")
                 );
             }
-            record::check_id(&event).map_err(|why| self.corrupt(next, &why))?;
+            record::check_id(&event).map_err(|error| self.corrupt(next, &error.to_string()))?;
             if event.event_type == OUTCOME {
                 let Refusal { decided_after, outcome } =
-                    parse(&event.data).map_err(|why| self.corrupt(next, &why))?;
+                    parse(&event.data).map_err(|error| self.corrupt(next, &error.to_string()))?;
                 let name = Outcome::name(&outcome.caller, &outcome.key);
                 refusals.push(StoredRefusal { revision: next, name, decided_after });
             } else if event.event_type != OPENED {
@@ -168,7 +169,7 @@ impl Refusals {
     ) -> Result<u64, AppendFailure> {
         let events = requests.iter().map(|request| {
             let outcome = Outcome::from_idempotency(request);
-            event(OUTCOME, &Refusal { decided_after, outcome }).map_err(AppendFailure::Unknown)
+            event(OUTCOME, &Refusal { decided_after, outcome })
         });
         let events = events.collect::<Result<Vec<_>, _>>()?;
         let first = self.last.map_or(0, |last| last.saturating_add(1));
@@ -212,19 +213,20 @@ async fn read_outcome(
     let event = event.filter(|event| event.revision == revision);
     let event =
         event.ok_or_else(|| corrupt("the event is missing: it was truncated or scavenged"))?;
-    record::check_id(&event).map_err(|why| corrupt(&why))?;
-    let Refusal { outcome, .. } = parse(&event.data).map_err(|why| corrupt(&why))?;
-    let stored = outcome.stored(None).map_err(|why| corrupt(&why))?;
+    record::check_id(&event).map_err(|error| corrupt(&error.to_string()))?;
+    let Refusal { outcome, .. } =
+        parse(&event.data).map_err(|error| corrupt(&error.to_string()))?;
+    let stored = outcome.stored(None).map_err(|error| corrupt(&error.to_string()))?;
     Ok(RawOutcome::from_stored(outcome.caller, outcome.key, stored))
 }
 
-fn event<T: Serialize>(r#type: &str, data: &T) -> Result<Event, String> {
-    let data = serde_json::to_vec(data).map_err(|error| error.to_string())?;
+fn event<T: Serialize>(r#type: &str, data: &T) -> Result<Event, EventError> {
+    let data = serde_json::to_vec(data).map_err(EventError::Encode)?;
     Ok(Event { r#type: r#type.to_owned(), data: data.into(), metadata: Vec::new().into() })
 }
 
-fn parse(data: &[u8]) -> Result<Refusal, String> {
-    serde_json::from_slice(data).map_err(|error| format!("the event is corrupt: {error}"))
+fn parse(data: &[u8]) -> Result<Refusal, EventError> {
+    serde_json::from_slice(data).map_err(EventError::CorruptData)
 }
 
 fn corrupt(stream: &str, revision: u64, reason: &str) -> ReadError {

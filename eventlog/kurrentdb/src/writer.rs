@@ -28,6 +28,15 @@ const MAX_APPEND_BYTES: usize = 15 * 1024 * 1024;
 /// An approximate upper bound on what the server and this crate add to each payload.
 const EVENT_OVERHEAD_BYTES: usize = 2 * 1024;
 
+/// A failure after which the log accepts no further appends.
+#[derive(Debug, thiserror::Error)]
+enum FatalError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Append(#[from] AppendFailure),
+}
+
 /// The state of the writer task.
 pub(super) struct StreamWriter {
     pub(super) shared: Arc<Shared>,
@@ -59,14 +68,14 @@ impl StreamWriter {
     /// Stores batches until the log is closed or something fails.
     pub(super) async fn run(mut self, mut sequencer: Sequencer) {
         while sequencer.wait().await {
-            if let Err(reason) = self.store_batch(&mut sequencer).await {
-                return sequencer.stop(reason);
+            if let Err(error) = self.store_batch(&mut sequencer).await {
+                return sequencer.stop(error.to_string());
             }
         }
     }
 
     /// Stores one batch of queued appends. After an error, the log must stop permanently.
-    async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), String> {
+    async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), FatalError> {
         sequencer.take_queued(MAX_BATCH_BYTES, approximate_bytes);
         let known_outcomes = self.outcomes(sequencer.keys()).await;
         let batch = match known_outcomes {
@@ -75,7 +84,7 @@ impl StreamWriter {
                 sequencer.refuse(&reason);
                 return Ok(());
             }
-            Err(corrupt) => return Err(corrupt.to_string()),
+            Err(corrupt) => return Err(corrupt.into()),
         };
         match self.store_entries(&batch).await {
             Ok(()) => {}
@@ -84,11 +93,11 @@ impl StreamWriter {
                 sequencer.refuse(&format!("{reason}; {advice}"));
                 return Ok(());
             }
-            Err(failure) => return Err(failure.to_string()),
+            Err(failure) => return Err(failure.into()),
         }
         // A crash here leaves the entries durable but not the refusals. No caller has seen those
         // yet, so a retried request is simply decided again.
-        self.store_refusals(&batch).await.map_err(|failure| failure.to_string())?;
+        self.store_refusals(&batch).await?;
         sequencer.confirm(batch);
         Ok(())
     }
@@ -116,7 +125,7 @@ impl StreamWriter {
             .collect();
         let events =
             batch.rows.iter().map(|row| Event::from_row(row, outcomes.get(&row.head.position)));
-        let events = events.collect::<Result<Vec<_>, _>>().map_err(AppendFailure::Unknown)?;
+        let events = events.collect::<Result<Vec<_>, _>>()?;
         let connection = &self.shared.connection;
         let last = batch.before.position.previous().map(Position::get);
         connection.append(&connection.address.stream, last, &events).await?;

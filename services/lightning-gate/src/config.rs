@@ -3,6 +3,7 @@
 use reqwest::Url;
 use serde::Deserialize;
 use std::{
+    io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
 };
@@ -35,11 +36,35 @@ pub struct LndConfig {
     pub macaroon_file: PathBuf,
 }
 
+/// A configuration file that the gate can't use.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {kind}")]
+pub struct ConfigError {
+    path: PathBuf,
+    kind: ConfigErrorKind,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ConfigErrorKind {
+    #[error(transparent)]
+    Read(io::Error),
+    #[error(transparent)]
+    Syntax(Box<toml::de::Error>),
+    #[error("{0} is not a Lightning network")]
+    NotLightning(Network),
+    #[error(
+        "lnd must be on this host, because its macaroon can spend all of the node's funds: use \
+         https://127.0.0.1:PORT instead of {url}"
+    )]
+    RemoteLnd { url: String },
+}
+
 impl Config {
     /// Relative paths in the file are relative to its directory.
-    pub fn read(path: &Path) -> Result<Self, String> {
-        let refuse = |reason: String| format!("{}: {reason}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        let refuse = |kind| ConfigError { path: path.to_owned(), kind };
+        let text =
+            std::fs::read_to_string(path).map_err(|error| refuse(ConfigErrorKind::Read(error)))?;
         let mut config = parse(&text).map_err(refuse)?;
         let directory = path.parent().unwrap_or(Path::new(""));
         let lnd = &mut config.lnd;
@@ -50,17 +75,14 @@ impl Config {
     }
 }
 
-fn parse(text: &str) -> Result<Config, String> {
-    let config: Config = toml::from_str(text).map_err(|error| error.to_string())?;
+fn parse(text: &str) -> Result<Config, ConfigErrorKind> {
+    let config: Config =
+        toml::from_str(text).map_err(|error| ConfigErrorKind::Syntax(Box::new(error)))?;
     if config.network.namespace() != Lightning.namespace() {
-        return Err(format!("the gate can't serve the network {}", config.network));
+        return Err(ConfigErrorKind::NotLightning(config.network));
     }
     if !is_on_this_host(&config.lnd.url) {
-        return Err(format!(
-            "lnd must be on this host, because its credential can move all money: write \
-             https://127.0.0.1:PORT instead of {}",
-            config.lnd.url
-        ));
+        return Err(ConfigErrorKind::RemoteLnd { url: config.lnd.url });
     }
     Ok(config)
 }
@@ -77,7 +99,7 @@ fn is_on_this_host(url: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn with(url: &str, network: &str) -> Result<Config, String> {
+    fn with(url: &str, network: &str) -> Result<Config, ConfigErrorKind> {
         parse(&format!(
             "listen = '127.0.0.1:8510'\nnetwork = '{network}'\nwallet = '{}'\ndata = 'gate'\n\
              server_keys = []\n[lnd]\nurl = '{url}'\n\
@@ -99,8 +121,9 @@ mod tests {
             "127.0.0.1:8080",
         ] {
             let refusal = with(elsewhere, "lightning").unwrap_err();
-            assert!(refusal.contains("on this host"), "{elsewhere}: {refusal}");
+            assert!(matches!(refusal, ConfigErrorKind::RemoteLnd { .. }), "{elsewhere}: {refusal}");
         }
-        assert!(with("https://127.0.0.1:8080", "bitcoin").is_err());
+        let result = with("https://127.0.0.1:8080", "bitcoin");
+        assert!(matches!(result, Err(ConfigErrorKind::NotLightning(_))));
     }
 }

@@ -4,7 +4,10 @@
 //! An event is a change of the node's money: a payment that arrived, or an order that is done. Events are numbered, and
 //! each names the hash of the one before, so the custody server reads them like the blocks of a chain.
 
-use rusqlite::{Connection, Error, OptionalExtension as _, Result, Row, params, types::Type};
+use rusqlite::{
+    Connection, Error, OptionalExtension as _, Result, Row, params,
+    types::{FromSql, FromSqlResult, ToSql, ToSqlOutput, Type, ValueRef},
+};
 use std::{
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -46,7 +49,7 @@ const SCHEMA: &str = "
         channel_balance INTEGER,
         -- Whether lnd has known its payment. It must never forget one.
         in_lnd INTEGER NOT NULL DEFAULT 0,
-        -- What users found out because lnd has lost the result: the preimage, or nothing if the payee wasn't paid.
+        -- A `ManualResolution`: the preimage, or '' if the payee wasn't paid. NULL if there is none.
         manual_preimage TEXT
     ) STRICT;
     CREATE UNIQUE INDEX IF NOT EXISTS once ON orders (receipt) WHERE failed IS NULL;
@@ -60,6 +63,33 @@ const SCHEMA: &str = "
 ";
 
 const IS_KNOWN: &str = "SELECT EXISTS (SELECT 1 FROM events WHERE cause = ?1)";
+
+/// An operator's finding about a payment whose result lnd has lost.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ManualResolution {
+    /// The payee was paid, as the hex-encoded preimage proves.
+    Paid { preimage: String },
+    /// The payee was not paid.
+    NotPaid,
+}
+
+impl ToSql for ManualResolution {
+    fn to_sql(&self) -> Result<ToSqlOutput<'_>> {
+        match self {
+            Self::Paid { preimage } => preimage.to_sql(),
+            Self::NotPaid => "".to_sql(),
+        }
+    }
+}
+
+impl FromSql for ManualResolution {
+    fn column_result(value: ValueRef<'_>) -> FromSqlResult<Self> {
+        Ok(match value.as_str()? {
+            "" => Self::NotPaid,
+            preimage => Self::Paid { preimage: preimage.to_owned() },
+        })
+    }
+}
 
 /// Stores everything in an SQLite file. Each call waits for the disk, for a few milliseconds.
 pub struct Journal(Mutex<Connection>);
@@ -225,16 +255,15 @@ impl Journal {
         self.db().prepare_cached(sql)?.query_map([], |row| row.get(0))?.collect()
     }
 
-    /// Stores what became of a payment: the preimage, or nothing if the payee wasn't paid. `false` if no such payment is
-    /// under way.
-    pub fn settle(&self, hash: &str, preimage: &str) -> Result<bool> {
+    /// Records an operator's finding. Returns `false` if no payment with this hash is in progress.
+    pub fn settle(&self, hash: &str, resolution: &ManualResolution) -> Result<bool> {
         let sql = "UPDATE orders SET manual_preimage = ?2
             WHERE receipt = ?1 AND event IS NULL AND failed IS NULL";
-        self.db().execute(sql, [hash, preimage]).map(|changed| changed == 1)
+        self.db().execute(sql, params![hash, resolution]).map(|changed| changed == 1)
     }
 
-    /// What users found out about an order.
-    pub fn settled(&self, id: &str) -> Result<Option<String>> {
+    /// Returns what an operator recorded with `strongroom-lightning-gate settle`, if anything.
+    pub fn manual_resolution(&self, id: &str) -> Result<Option<ManualResolution>> {
         let sql = "SELECT manual_preimage FROM orders WHERE id = ?1";
         Ok(self.db().query_row(sql, [id], |row| row.get(0)).optional()?.flatten())
     }
@@ -408,10 +437,14 @@ mod tests {
         assert!(journal.payments_in_lnd().unwrap().is_empty());
         journal.found_in_lnd("first").unwrap();
         assert_eq!(journal.payments_in_lnd().unwrap(), ["hash"], "lnd must not forget it");
-        assert_eq!(journal.settled("first").unwrap(), None);
-        assert!(journal.settle("hash", "preimage").unwrap());
-        assert!(!journal.settle("another", "preimage").unwrap());
-        assert_eq!(journal.settled("first").unwrap().as_deref(), Some("preimage"));
+        assert_eq!(journal.manual_resolution("first").unwrap(), None);
+        for resolution in
+            [ManualResolution::NotPaid, ManualResolution::Paid { preimage: "preimage".to_owned() }]
+        {
+            assert!(journal.settle("hash", &resolution).unwrap());
+            assert!(!journal.settle("another", &resolution).unwrap());
+            assert_eq!(journal.manual_resolution("first").unwrap(), Some(resolution));
+        }
 
         let failed = InstructionProgress::Failed {
             reason: InstructionFailure::NoRoute,

@@ -42,7 +42,7 @@ pub mod orders;
 pub mod server;
 
 use config::Config;
-use journal::Journal;
+use journal::{Journal, ManualResolution};
 use lnd::{Lnd, LndError};
 use std::{
     collections::BTreeSet,
@@ -128,11 +128,14 @@ fn open_journal(config: &Config) -> Result<Journal, Box<dyn Error>> {
 
 /// Ends a payment whose result lnd has lost. `result` is its preimage, or `unpaid`.
 pub fn settle(config: &Config, payment: &str, result: &str) -> Result<(), Box<dyn Error>> {
-    let preimage = if result == "unpaid" { "" } else { result };
-    if !preimage.is_empty() && !orders::is_preimage(preimage, payment) {
+    let resolution = if result == "unpaid" {
+        ManualResolution::NotPaid
+    } else if orders::is_preimage(result, payment) {
+        ManualResolution::Paid { preimage: result.to_owned() }
+    } else {
         return Err(format!("{result} is neither `unpaid` nor the preimage of {payment}").into());
-    }
-    if !open_journal(config)?.settle(payment, preimage)? {
+    };
+    if !open_journal(config)?.settle(payment, &resolution)? {
         return Err(format!("payment {payment} isn't under way").into());
     }
     Ok(())

@@ -4,7 +4,7 @@
 
 use crate::{
     Gate, GateError,
-    journal::{Change, ChangeKind},
+    journal::{Change, ChangeKind, ManualResolution},
     lnd::{HtlcFailure, InvoiceState, LndError, Payment, PaymentStatus},
     lock, now,
 };
@@ -17,7 +17,7 @@ use strongroom_chains::{
     },
     payable,
 };
-use strongroom_domain::{Address, Amount, Timestamp, wallet::OutPoint};
+use strongroom_domain::{Address, Amount, Timestamp, reason::ReasonRenderer, wallet::OutPoint};
 
 /// After this time the server gets a response, even if lnd has no result yet.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,8 +43,8 @@ pub enum OrderState {
         action: Option<&'static str>,
     },
     Done {
-        /// The preimage, or the Bitcoin transaction.
-        hash: String,
+        /// The preimage of a Lightning payment, or the txid of an on-chain transaction.
+        proof: String,
         cost: Amount,
     },
     /// lnd has forgotten whether the payee was paid.
@@ -263,12 +263,12 @@ impl Gate {
         }
         match state {
             OrderState::UnderWay { .. } | OrderState::Lost => Ok(()),
-            OrderState::Done { hash, cost } => {
+            OrderState::Done { proof, cost } => {
                 // The log refuses a cost above the maximum. Reconciliation then shows the rest as missing.
                 let cost = cost.min(task.order.act.max_fee());
                 let kind = ChangeKind::Order { id: &task.id, cost, paid: task.paid };
                 let payment = is_payment.then_some(task.unique_id.as_str());
-                Ok(self.journal.record(&[Change { hash: &hash, kind, payment }])?)
+                Ok(self.journal.record(&[Change { hash: &proof, kind, payment }])?)
             }
             OrderState::Failed(reason, message) => self.fail(task, reason, message),
             OrderState::Nothing => {
@@ -327,8 +327,10 @@ impl Gate {
     /// Lets lnd begin an order. Returns `Failed` if the gate refuses, and otherwise `Nothing`: lnd must be asked.
     async fn start(&self, task: &Task) -> Result<OrderState, GateError> {
         let too_expensive = |cost: u128, max_fee: Amount| {
-            let message =
-                format!("the transaction costs {cost} satoshis now, and may cost {max_fee}");
+            let asset = self.network.native_asset();
+            let [fee, max_fee] = [Amount::new(cost), max_fee]
+                .map(|amount| ReasonRenderer::default().amount(asset.amount(amount)));
+            let message = format!("the network fee would be {fee}, but the max fee is {max_fee}");
             Ok(OrderState::Failed(InstructionFailure::NoRoute, message))
         };
         match &task.order.act {
@@ -382,14 +384,16 @@ impl Gate {
                 if state != OrderState::Lost {
                     return Ok(state);
                 }
-                Ok(match self.journal.settled(&task.id)? {
+                Ok(match self.journal.manual_resolution(&task.id)? {
                     None => OrderState::Lost,
-                    Some(unpaid) if unpaid.is_empty() => {
-                        let message = "lnd lost the result, and users found no payment";
+                    Some(ManualResolution::NotPaid) => {
+                        let message = "lnd lost the result, and an operator recorded it as unpaid";
                         OrderState::Failed(InstructionFailure::Invalid, message.to_owned())
                     }
                     // The fee is no longer known, so the institution bears it.
-                    Some(hash) => OrderState::Done { hash, cost: Amount::ZERO },
+                    Some(ManualResolution::Paid { preimage }) => {
+                        OrderState::Done { proof: preimage, cost: Amount::ZERO }
+                    }
                 })
             }
             GateAction::Open { .. } => self.opening_state(&task.unique_id).await,
@@ -398,7 +402,7 @@ impl Gate {
                 let transactions = self.lnd.transactions(0).await?;
                 let sent = transactions.into_iter().find(|sent| sent.label == task.unique_id);
                 Ok(sent.map_or(OrderState::Nothing, |sent| OrderState::Done {
-                    hash: sent.tx_hash,
+                    proof: sent.tx_hash,
                     cost: sent.total_fees,
                 }))
             }
@@ -417,7 +421,7 @@ impl Gate {
         let transactions = self.lnd.transactions(0).await?;
         let funding = transactions.into_iter().find(|funding| funding.tx_hash == txid);
         Ok(match funding {
-            Some(funding) => OrderState::Done { hash: funding.tx_hash, cost: funding.total_fees },
+            Some(funding) => OrderState::Done { proof: funding.tx_hash, cost: funding.total_fees },
             None => OrderState::UnderWay {
                 waits_for: "lnd hasn't published the transaction yet".to_owned(),
                 action: None,
@@ -437,7 +441,7 @@ impl Gate {
             let cost = returned.iter().fold(channel_balance.units(), |cost, returned| {
                 cost.saturating_sub(returned.units())
             });
-            return Ok(OrderState::Done { hash: closed.closing_tx_hash, cost: Amount::new(cost) });
+            return Ok(OrderState::Done { proof: closed.closing_tx_hash, cost: Amount::new(cost) });
         }
         let pending = self.lnd.pending_channels().await?;
         let mut closing = pending.closing.iter().chain(&pending.forced);
@@ -471,7 +475,7 @@ pub fn payment_state(
         PaymentStatus::Succeeded if is_preimage(preimage, hash) => {
             let left = payment.value_msat.units().saturating_add(payment.fee_msat.units());
             let cost = left.div_ceil(1_000).saturating_sub(amount.units());
-            OrderState::Done { hash: preimage.clone(), cost: Amount::new(cost) }
+            OrderState::Done { proof: preimage.clone(), cost: Amount::new(cost) }
         }
         PaymentStatus::Failed if attempts_failed => {
             let (reason, message) = explain_failure(&payment.failure_reason);
@@ -561,7 +565,7 @@ mod tests {
         let htlcs = htlc("SUCCEEDED", &Value::Null);
         let paid =
             |preimage| state_of(&payment("SUCCEEDED", "FAILURE_REASON_NONE", preimage, &htlcs));
-        let done = OrderState::Done { hash: PREIMAGE.to_owned(), cost: Amount::new(2) };
+        let done = OrderState::Done { proof: PREIMAGE.to_owned(), cost: Amount::new(2) };
         assert_eq!(paid(PREIMAGE), done, "1.05 satoshis are rounded up");
         assert_eq!(paid(HASH), OrderState::Lost);
     }

@@ -3,7 +3,7 @@
 //! test data of github.com/moov-io/watchman (Apache 2.0) and from
 //! github.com/0xB10C/ofac-sanctioned-digital-currency-addresses (MIT).
 
-use crate::{Entry, File, Name, Names, Source, day};
+use crate::{Entry, File, InvalidFile, Name, Names, Source, day};
 use std::collections::BTreeMap;
 use strongroom_chains::equivalent_addresses;
 
@@ -34,9 +34,8 @@ const EU: &str = "\u{feff}fileGenerationDate;Entity_LogicalId;NameAlias_WholeNam
 const UK: &str = "Report Date: 13-Feb-2026\nLast Updated,Unique ID,Name 6,Name 1,Name 2,D.O.B\n\
     02/02/2024,RUS0042,PETROV,Ivan,Ivanovich,dd/mm/1966\n02/02/2024,RUS0042,PETROFF,Ivan,,\n";
 
-fn read(list: &str, text: &str) -> Result<File, String> {
-    let read = Source::for_list(list).unwrap().read(text.as_bytes());
-    read.map_err(|error| error.to_string())
+fn read(list: &str, text: &str) -> Result<File, InvalidFile> {
+    Source::for_list(list).unwrap().read(text.as_bytes())
 }
 
 /// Ids, names and years of birth.
@@ -80,7 +79,7 @@ fn an_own_list_names_addresses_on_any_network() {
     let file = read("own", own).unwrap();
     assert_eq!((file.published, file.entries.len()), (None, 1));
     assert!(!file.addresses().is_empty());
-    let error = read("own", &own.replace("rltc1qw", "rltc1qx")).unwrap_err();
+    let InvalidFile(error) = read("own", &own.replace("rltc1qw", "rltc1qx")).unwrap_err();
     assert!(error.contains("line 2: `rltc1qx"), "{error}");
     assert_eq!(read("own", "address,reason\n").unwrap().entries, []);
 }
@@ -107,7 +106,7 @@ fn a_file_that_is_cut_or_something_else_is_refused() {
         ("uk", page.to_owned(), "one line"),
         ("own", page.to_owned(), "no column"),
     ] {
-        let error = read(list, &text).unwrap_err();
+        let InvalidFile(error) = read(list, &text).unwrap_err();
         assert!(error.contains(reason), "{list}: {error}, not {reason}");
     }
 }

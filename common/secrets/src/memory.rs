@@ -34,9 +34,9 @@ pub enum Memory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hardening {
     /// Whether core dumps are off.
-    core: Result<(), String>,
+    core: io::Result<()>,
     /// Whether debuggers are shut out.
-    dumpable: Result<(), String>,
+    dumpable: io::Result<()>,
     memory: Locked,
 }
 
@@ -50,12 +50,11 @@ enum Locked {
 /// Requests all protections, once per process. Call it before there is a secret or a second thread.
 pub fn harden(wanted: Memory) -> &'static Hardening {
     let none = Rlimit { current: Some(0), maximum: Some(0) };
-    let message = |error: io::Errno| error.to_string();
     GRANTED.get_or_init(|| Hardening {
-        core: setrlimit(Resource::Core, none).map_err(message),
+        core: setrlimit(Resource::Core, none),
         // The resource limit doesn't stop core dumps that are piped to a program, but this does. It
         // also stops other processes of the same user from attaching or reading the memory.
-        dumpable: set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(message),
+        dumpable: set_dumpable_behavior(DumpableBehavior::NotDumpable),
         memory: lock(wanted),
     })
 }

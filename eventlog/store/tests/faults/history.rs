@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use anyhow::{anyhow, bail};
 use strongroom_store::ledger::Digest;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, PAGE_LIMIT,
@@ -28,9 +29,6 @@ use crate::plan::Plan;
 use crate::random::Random;
 use crate::report::Report;
 use crate::vfs::Host;
-
-/// A description of a violated invariant.
-pub(crate) type Violation = String;
 
 /// An append that has been submitted but not yet awaited.
 type Attempt = BoxFuture<'static, Result<Appended, AppendError>>;
@@ -96,7 +94,7 @@ impl History {
     }
 
     /// Executes two to five runs, and checks the recovered log after each.
-    pub(crate) fn run(&mut self) -> Result<(), Violation> {
+    pub(crate) fn run(&mut self) -> anyhow::Result<()> {
         self.report.histories += 1;
         for run in 0..2 + self.random.below(4) {
             let used = self.host.disk().used();
@@ -132,7 +130,7 @@ impl History {
     }
 
     /// Opens the log and performs the plan's number of random steps.
-    fn one_run(&mut self, plan: &Plan) -> Result<(), Violation> {
+    fn one_run(&mut self, plan: &Plan) -> anyhow::Result<()> {
         self.seen = Head::EMPTY;
         let Some(mut log) = self.open_under_faults()? else { return Ok(()) };
         for _ in 0..plan.steps {
@@ -165,14 +163,14 @@ impl History {
 
     /// Opens the log with faults armed. Returns `None` if a fault made that fail, which is allowed
     /// unless the error claims corruption.
-    fn open_under_faults(&mut self) -> Result<Option<SqliteLog>, Violation> {
+    fn open_under_faults(&mut self) -> anyhow::Result<Option<SqliteLog>> {
         let opened = self.open();
         let fired = self.host.disk().fired().clone();
         match opened {
             Ok(log) => Ok(Some(log)),
-            Err(error) if fired.is_empty() => Err(format!("open failed without a fault: {error}")),
+            Err(error) if fired.is_empty() => Err(anyhow!("open failed without a fault: {error}")),
             Err(OpenError::Corrupt(error)) => {
-                Err(format!("open reported an I/O fault as corruption: {error}"))
+                Err(anyhow!("open reported an I/O fault as corruption: {error}"))
             }
             Err(error) => {
                 self.trace_step(&format!("not opened: {error}"));
@@ -184,7 +182,7 @@ impl History {
 
     /// Crashes the host again while the log is recovering from the previous run. Returns how it
     /// ended.
-    fn interrupted_opening(&mut self, before: End) -> Result<End, Violation> {
+    fn interrupted_opening(&mut self, before: End) -> anyhow::Result<End> {
         let fault = match self.random.below(3) {
             0 => Fault::Kill { at: self.random.scaled(40) },
             _ => Fault::PowerCut { at: self.random.scaled(40) },
@@ -199,14 +197,14 @@ impl History {
     }
 
     /// Checks that a second writer is locked out while the log is open.
-    fn second_writer(&mut self) -> Result<(), Violation> {
+    fn second_writer(&mut self) -> anyhow::Result<()> {
         match self.host.open_second(&self.options) {
             Err(OpenError::Locked { .. }) => {
                 self.report.second_writers += 1;
                 Ok(())
             }
-            Err(other) => Err(format!("wrong error for a second writer: {other}")),
-            Ok(_) => Err("a second writer opened the log".to_owned()),
+            Err(other) => Err(anyhow!("wrong error for a second writer: {other}")),
+            Ok(_) => Err(anyhow!("a second writer opened the log")),
         }
     }
 
@@ -235,7 +233,7 @@ impl History {
 
     /// Submits one append, then up to six more that queue while the sequencer (the log's writer
     /// thread) is held at the gate. Some extend the preceding append, and others a stale head.
-    fn append_some(&mut self, log: &SqliteLog) -> Result<(), Violation> {
+    fn append_some(&mut self, log: &SqliteLog) -> anyhow::Result<()> {
         let first = self.new_append(self.model.head, true);
         let together = if self.random.once_in(2) { self.random.index(7) } else { 0 };
         self.host.gate.shut();
@@ -282,7 +280,7 @@ impl History {
         log: &SqliteLog,
         appends: &[Append],
         responses: Vec<Result<Appended, AppendError>>,
-    ) -> Result<(), Violation> {
+    ) -> anyhow::Result<()> {
         let mut stopped = false;
         for (number, (append, response)) in appends.iter().zip(responses).enumerate() {
             self.remember(append);
@@ -290,7 +288,7 @@ impl History {
             match response {
                 Err(AppendError::Stopped { reason }) => {
                     if self.host.disk().fired().is_empty() {
-                        return Err(format!("the log stopped without a fault: {reason}"));
+                        bail!("the log stopped without a fault: {reason}");
                     }
                     self.model.unknown.push(append.clone());
                     stopped = true;
@@ -299,15 +297,13 @@ impl History {
                     self.report.queue_full += 1;
                 }
                 response if stopped => {
-                    return Err(format!(
-                        "append {number} got a response after a stop: {response:?}"
-                    ));
+                    bail!("append {number} got a response after a stop: {response:?}");
                 }
                 response => {
                     let expected = self.model.respond(append);
                     if !Model::agrees(&expected, &response) {
                         let key = &append.idempotency;
-                        return Err(format!("{key:?} must be {expected:?}, was {response:?}"));
+                        bail!("{key:?} must be {expected:?}, was {response:?}");
                     }
                     match expected {
                         ExpectedResponse::Appended(_) => self.report.acknowledged += 1,
@@ -320,7 +316,7 @@ impl History {
             }
         }
         if stopped && log.stop_reason().is_none() {
-            return Err("the log stopped but reports no stop reason".to_owned());
+            bail!("the log stopped but reports no stop reason");
         }
         self.trace_step(&format!("{} appends, stopped: {stopped}", appends.len()));
         Ok(())
@@ -335,7 +331,7 @@ impl History {
 
     /// Retries an earlier request under the same idempotency key: unchanged, with a different
     /// request hash, or rebuilt on the current head.
-    fn repeat(&mut self, log: &SqliteLog) -> Result<(), Violation> {
+    fn repeat(&mut self, log: &SqliteLog) -> anyhow::Result<()> {
         if self.model.keyed.is_empty() {
             return Ok(());
         }
@@ -376,14 +372,14 @@ impl History {
 
     /// Checks the head, then reads one page from the first unread entry and one from a random
     /// position.
-    fn read(&mut self, log: &SqliteLog) -> Result<(), Violation> {
+    fn read(&mut self, log: &SqliteLog) -> anyhow::Result<()> {
         self.wait_until_idle(log);
         let head = log.head();
         if log.stop_reason().is_none() && head.position.get() != self.model.len() {
-            return Err(format!("the head is {head:?}, {} were appended", self.model.len()));
+            bail!("the head is {head:?}, {} were appended", self.model.len());
         }
         if head.position.get() > self.model.len() {
-            return Err(format!("the head {head:?} is beyond what was acknowledged"));
+            bail!("the head {head:?} is beyond what was acknowledged");
         }
         self.seen = head;
         let new = self.model.witnessed().size + 1;
@@ -391,7 +387,7 @@ impl History {
         [new, old].into_iter().try_for_each(|from| self.read_from(log, from))
     }
 
-    fn read_from(&mut self, log: &SqliteLog, from: u64) -> Result<(), Violation> {
+    fn read_from(&mut self, log: &SqliteLog, from: u64) -> anyhow::Result<()> {
         let page = log.read_from(Position::new(from).unwrap(), PAGE_LIMIT);
         match self.runtime.block_on(page) {
             Ok(page) => {
@@ -403,14 +399,14 @@ impl History {
     }
 
     /// Accepts a read error only if a fault has fired and the error does not claim corruption.
-    fn read_failed(&mut self, error: &ReadError) -> Result<(), Violation> {
+    fn read_failed(&mut self, error: &ReadError) -> anyhow::Result<()> {
         let fired = self.host.disk().fired().clone();
         self.trace_step(&format!("not read: {error}"));
         self.report.reads_refused += 1;
         match error {
-            _ if fired.is_empty() => Err(format!("read failed without a fault: {error}")),
+            _ if fired.is_empty() => Err(anyhow!("read failed without a fault: {error}")),
             ReadError::Corrupt { .. } | ReadError::Chain(_) => {
-                Err(format!("read reported an I/O fault as corruption: {error}"))
+                Err(anyhow!("read reported an I/O fault as corruption: {error}"))
             }
             _ => Ok(()),
         }
@@ -430,31 +426,27 @@ impl History {
 
     /// Checks recovery when no lying sync can have lost data: the log has every acknowledged
     /// append, and beyond those only appends whose result was unknown.
-    fn check_recovery(&mut self) -> Result<(), Violation> {
-        let log = self.open().map_err(|error| format!("reopening failed: {error}"))?;
-        let verified = log.verify_all().map_err(|error| format!("the log is corrupt: {error}"))?;
-        let records = self.read_all(&log).map_err(|error| format!("read failed: {error}"))?;
+    fn check_recovery(&mut self) -> anyhow::Result<()> {
+        let log = self.open().map_err(|error| anyhow!("reopening failed: {error}"))?;
+        let verified = log.verify_all().map_err(|error| anyhow!("the log is corrupt: {error}"))?;
+        let records = self.read_all(&log).map_err(|error| anyhow!("read failed: {error}"))?;
         if verified != log.head() || verified != head_of(&records) {
-            return Err(format!("verified up to {verified:?}, but the head is {:?}", log.head()));
+            bail!("verified up to {verified:?}, but the head is {:?}", log.head());
         }
         if u64::try_from(records.len()).unwrap() < self.model.len() {
-            return Err(format!(
-                "{} entries were acknowledged, {} are there",
-                self.model.len(),
-                records.len()
-            ));
+            bail!("{} entries were acknowledged, {} are there", self.model.len(), records.len());
         }
         let (made, lost) = self.model.resolve(&records)?;
         self.report.unknown_committed += made;
         self.report.unknown_not_committed += lost;
         records.iter().try_for_each(|record| self.model.read(record))?;
         if root_at(&records, self.seen.position.get()).is_none() {
-            return Err(format!("head {:?} was seen, and is gone", self.seen));
+            bail!("head {:?} was seen, and is gone", self.seen);
         }
         for append in std::mem::take(&mut self.model.keyed) {
             let key = append.idempotency.as_ref().unwrap();
             let outcome = self.runtime.block_on(log.outcome(&key.caller, &key.key));
-            let outcome = outcome.map_err(|error| format!("reading an outcome failed: {error}"))?;
+            let outcome = outcome.map_err(|error| anyhow!("reading an outcome failed: {error}"))?;
             // For an append without entries whose result was unknown, only the stored outcome shows
             // whether it was committed.
             if append.entries.is_empty()
@@ -465,7 +457,7 @@ impl History {
             }
             if outcome.as_ref() != self.model.stored(&append) {
                 let stored = self.model.stored(&append);
-                return Err(format!("key {} has outcome {outcome:?}, not {stored:?}", key.key));
+                bail!("key {} has outcome {outcome:?}, not {stored:?}", key.key);
             }
             self.model.keyed.push(append);
         }
@@ -477,7 +469,7 @@ impl History {
 
     /// Checks recovery after a lying sync and a power cut: losing witnessed entries must either
     /// surface as an error or be detectable by the witness.
-    fn check_after_lying_sync(&mut self) -> Result<(), Violation> {
+    fn check_after_lying_sync(&mut self) -> anyhow::Result<()> {
         let witnessed_head = self.model.witnessed();
         let log = match self.open() {
             Ok(log) => log,
@@ -519,16 +511,16 @@ impl History {
         &mut self,
         log: &SqliteLog,
         witnessed_head: strongroom_store::ledger::TreeHead,
-    ) -> Result<(), Violation> {
+    ) -> anyhow::Result<()> {
         while log.head().position.get() < witnessed_head.size {
             if self.runtime.block_on(log.append(append_after(log.head(), &["later"]))).is_err() {
                 self.report.lies_found_by_appending += 1;
                 return Ok(());
             }
         }
-        let records = self.read_all(log).map_err(|error| format!("read failed: {error}"))?;
+        let records = self.read_all(log).map_err(|error| anyhow!("read failed: {error}"))?;
         if root_at(&records, witnessed_head.size) == Some(witnessed_head.root) {
-            return Err("a forked log has the witnessed root".to_owned());
+            bail!("a forked log has the witnessed root");
         }
         Ok(())
     }

@@ -34,6 +34,7 @@ mod vfs;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use anyhow::anyhow;
 use history::History;
 use report::Report;
 
@@ -47,7 +48,7 @@ fn env_number(name: &str) -> Option<u64> {
 
 /// Runs one history and returns its report and trace. The error contains the trace, the violated
 /// invariant and the seed.
-fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
+fn run(seed: u64) -> anyhow::Result<(Report, Vec<String>)> {
     let mut history = History::new(seed);
     let result = history.run();
     let report = history.report.clone();
@@ -55,8 +56,8 @@ fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
     match result {
         Ok(()) => Ok((report, trace)),
         Err(violations) => {
-            let violations: String = violations.chars().take(2000).collect();
-            Err(format!("{}\n{violations}\nSTRONGROOM_SEED={seed}", trace.join("\n")))
+            let violations: String = violations.to_string().chars().take(2000).collect();
+            Err(anyhow!("{}\n{violations}\nSTRONGROOM_SEED={seed}", trace.join("\n")))
         }
     }
 }
@@ -85,7 +86,7 @@ fn acknowledged_entries_survive_disk_faults() {
                     }
                     match run(seed) {
                         Ok((report, _)) => total.lock().unwrap().add(&report),
-                        Err(why) => violations.lock().unwrap().push(why),
+                        Err(why) => violations.lock().unwrap().push(why.to_string()),
                     }
                 }
             });

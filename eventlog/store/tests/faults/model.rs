@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::bail;
 use strongroom_store::ledger::export::RawEntry;
 use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
@@ -76,14 +77,14 @@ impl Model {
 
     /// Checks a record against the expected entry at its position. Reading the next unseen entry
     /// extends the witnessed tree.
-    pub(crate) fn read(&mut self, record: &Record) -> Result<(), String> {
+    pub(crate) fn read(&mut self, record: &Record) -> anyhow::Result<()> {
         let position = record.entry.position.get();
         let index = usize::try_from(position - 1).unwrap();
         let Some(expected) = self.entries.get(index) else {
-            return Err(format!("position {position} holds an unexpected entry"));
+            bail!("position {position} holds an unexpected entry");
         };
         if record.bytes != expected.entry || record.payload != expected.payload {
-            return Err(format!("position {position} holds another entry: {:?}", record.entry));
+            bail!("position {position} holds another entry: {:?}", record.entry);
         }
         if self.tree.size() + 1 == position {
             self.tree.push(record.leaf(), |_, _, _| {});
@@ -94,7 +95,7 @@ impl Model {
     /// After a restart, determines which appends with an unknown result were committed. Returns
     /// `(committed, not committed)`, or an error if the log has entries that no append accounts
     /// for.
-    pub(crate) fn resolve(&mut self, records: &[Record]) -> Result<(u64, u64), String> {
+    pub(crate) fn resolve(&mut self, records: &[Record]) -> anyhow::Result<(u64, u64)> {
         let mut made = 0;
         let mut lost = 0;
         for append in std::mem::take(&mut self.unknown) {
@@ -110,11 +111,7 @@ impl Model {
             }
         }
         if records.len() > self.entries.len() {
-            return Err(format!(
-                "{} entries are explained, {} are there",
-                self.entries.len(),
-                records.len()
-            ));
+            bail!("{} entries are explained, {} are there", self.entries.len(), records.len());
         }
         Ok((made, lost))
     }

@@ -1,7 +1,7 @@
 //! The connection to the custody server: a verified copy of its log, and signed requests. The server may be
 //! compromised, so every entry is verified before it is used.
 
-use crate::copy::LogCopy;
+use crate::{copy::LogCopy, reasons};
 use futures::{FutureExt as _, future::BoxFuture};
 use serde_json::{Value, json};
 use std::{
@@ -19,6 +19,7 @@ use strongroom_domain::{
     Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId, approval_message,
     attestation::{Attestation, AttestedFact},
     governance::ServiceAccountSignature,
+    reason::ReasonRenderer,
 };
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use strongroom_replay::Finding;
@@ -183,7 +184,7 @@ impl CustodyConnection {
     /// Returns the log's id, and who signs when. The signature is still missing.
     pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
         let log = self.read(|state| state.governance.in_force().map(|governance| governance.log));
-        let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string().into()))?;
+        let log = log.map_err(|refusal| StepError::Unavailable(refusal.reason))?;
         let service_account = self.0.service_account;
         let at = self.now();
         Ok((log, ServiceAccountSignature { service_account, at, signature: Bytes::default() }))
@@ -214,16 +215,19 @@ impl CustodyConnection {
         let before = self.read(|state| state.head.position.get());
         let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
         let response = response.map_err(|error| match error {
-            AskError::Unavailable(reason) => StepError::Unavailable(reason.into()),
-            AskError::Refused(reason) => StepError::Failed(reason.into()),
+            AskError::Unavailable(_) => {
+                StepError::Unavailable(reasons::custody_server_unavailable().with_diagnostic(error))
+            }
+            AskError::Refused(_) => {
+                StepError::Failed(reasons::custody_server_refused().with_diagnostic(error))
+            }
         })?;
         // There is no position if the log has this already. That counts as an error below, so that the job pauses.
         let position = response.get("position").and_then(Value::as_u64).unwrap_or_default();
         let is_here = self.until(|state| state.head.position.get() >= position);
         // Otherwise a server that hides entries would let jobs repeat their steps without a pause.
         if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {
-            let reason = "the custody server doesn't show the entry that it should have added";
-            return Err(StepError::Unavailable(reason.to_owned().into()));
+            return Err(StepError::Unavailable(reasons::acknowledged_entry_missing()));
         }
         Ok(response)
     }
@@ -243,6 +247,10 @@ impl Log for CustodyConnection {
     /// Requests return once their entries are here.
     fn durable(&self) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()
+    }
+
+    fn with_renderer(&self, render: &mut dyn FnMut(ReasonRenderer<'_>)) {
+        self.read(|state| render(ReasonRenderer::new(state)));
     }
 
     fn follow(&self, wake: Wake) -> BoxFuture<'static, String> {

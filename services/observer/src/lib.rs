@@ -10,6 +10,7 @@ mod connection;
 mod copy;
 mod job;
 mod log_watch;
+pub mod reasons;
 
 pub use config::ObserverConfig;
 pub use connection::{ConnectionSettings, CustodyConnection, read_copy};

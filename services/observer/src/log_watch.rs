@@ -20,7 +20,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job};
+use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job, reasons};
 
 /// The directory in `data` with the open alerts and the messages to webhooks.
 const ALERTS_DIRECTORY: &str = "alerts";
@@ -170,12 +170,9 @@ impl<'a> LogWatch<'a> {
 
     /// Tells the webhooks that the log can't be followed any more. A failure is only logged, because the program ends with
     /// the reason anyway.
-    async fn raise_last_alert(&self, reason: String) {
+    async fn raise_last_alert(&self, error: String) {
         let Some(sealer) = &self.sealer else { return };
-        let action = "read why the program has ended. If the log is wrong, stop the signers";
-        // Transitional
-        let reason =
-            strongroom_worker::reasons::unconverted_alert(reason.into(), action.to_owned());
+        let reason = reasons::log_verification_stopped().with_diagnostic(error);
         let subject = "the log is wrong, or can't be copied";
         let alert = Alert::new("log", subject, reason, clock::now(), Role::Officer);
         match timeout(LAST_ALERT_TIMEOUT, self.deliver(sealer, alert)).await {

@@ -1,7 +1,9 @@
 //! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
 //! every hour, and while a proof of reserves or a discrepancy waits for it. It shows money that moved without an entry.
 
-use super::{Observer, ObserverMemory, chain::Chain, with_alert};
+use super::{Observer, ObserverMemory, chain::Chain, finding_alert};
+use crate::reasons;
+use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -166,8 +168,7 @@ impl Observer {
         let scan =
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };
-        let busy =
-            || StepError::Unavailable("the node is busy with another scan".to_owned().into());
+        let busy = || StepError::Unavailable(reasons::node_busy_scanning());
         let (holdings, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
         Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
     }
@@ -293,20 +294,24 @@ impl BalancesMemory {
 
     fn wait(&self, network: Network) -> StateReason {
         let alarming = self.gaps.iter().filter(|(_, seen)| seen.status == GapStatus::Alarming);
-        let describe = |(about, seen): (&ReconciledRecord, &SeenGap)| match seen.gap {
-            Gap::More(amount) => format!("{about}: {amount} units more than in the log"),
-            Gap::Less(amount) => format!("{about}: {amount} units less than in the log"),
-            Gap::None => String::new(),
+        let discrepancy = |(about, seen): (&ReconciledRecord, &SeenGap)| {
+            let ReconciledRecord::Balance(wallet, asset) = *about else { return None };
+            match seen.gap {
+                Gap::More(amount) => Some(reasons::observed_surplus(wallet, asset.amount(amount))),
+                Gap::Less(amount) => {
+                    Some(reasons::observed_shortfall(wallet, asset.amount(amount)))
+                }
+                Gap::None => None,
+            }
         };
-        let gaps: Vec<_> = alarming.map(describe).collect();
+        let mut gaps: Vec<_> = alarming.filter_map(discrepancy).collect();
         if gaps.is_empty() {
-            return StateReason::new("the next comparison");
+            return StateReason::new(reasons::awaiting_balance_comparison());
         }
-        let named_gaps = gaps.get(..MAX_NAMED_GAPS).unwrap_or(&gaps).join("; ");
-        let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
-        // Other gaps are another alert, so that users hear of each.
-        let fingerprint = Digest::sha256(gaps.concat().as_bytes());
-        with_alert(StateReason::new(reason))
+        // A different set of gaps opens a new alert, even if the difference isn't among those named.
+        let fingerprint = Digest::sha256(json!(gaps).to_string().as_bytes());
+        gaps.truncate(MAX_NAMED_GAPS);
+        finding_alert(reasons::unrecorded_balance_changes(network, gaps))
             .shared(format!("balances on {network} ({fingerprint})"))
     }
 }

@@ -1,7 +1,7 @@
 //! A network's node, as the observer uses it. Many deposits are in the same block, so the tip and the blocks are kept for
 //! some seconds.
 
-use crate::CustodyConnection;
+use crate::{CustodyConnection, reasons};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
 use strongroom_rpc::{AddressIndex, ChainNode};
@@ -75,9 +75,8 @@ impl Chain {
             return Ok(Arc::clone(deposits));
         }
         let block = blocks.index.read_block(custody, self.node.as_ref(), height).await?;
-        let block = block.ok_or_else(|| {
-            StepError::Unavailable(format!("the node lacks block {height}").into())
-        })?;
+        let block =
+            block.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
         let deposits: BlockDeposits = Arc::new(custody.read(|state| {
             let arrivals = block.arrivals.iter();
             let deposits =

@@ -2,8 +2,9 @@
 //! each payment to a deposit address.
 
 use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
+use crate::reasons;
 use strongroom_domain::{
-    Command, DepositId, Digest, Network, State,
+    Command, DepositId, Digest, Network, Reason, State,
     attestation::AttestedFact,
     decide,
     deposit::{Deposit, DepositOrigin, DepositSeen},
@@ -42,9 +43,7 @@ impl Observer {
         if chain.network.seconds_for(confirmations.into()).unwrap_or(confirmations.into())
             > MAX_FINALITY_S
         {
-            let reason = format!(
-                "the policy requires {confirmations} confirmations, so nothing new is compared"
-            );
+            let reason = reasons::excessive_confirmations(confirmations);
             return Ok(self.disagree(reason, memory));
         }
         let confirmed_height = chain.confirmed_height(confirmations).await?.unwrap_or_default();
@@ -67,7 +66,7 @@ impl Observer {
         if memory.next_height <= Some(confirmed_height) {
             return Ok(Next::Continue);
         }
-        Ok(Next::Wait(self.wait("the next block", self.settings.poll())))
+        Ok(Next::Wait(self.wait(reasons::awaiting_next_block(), self.settings.poll())))
     }
 
     /// Returns the deposits in a final block that the log lacks, or doesn't call final. It rightly lacks those that the
@@ -119,9 +118,7 @@ impl Observer {
         {
             tracing::warn!(height, %error, "the custody server wasn't told to read a block again");
         }
-        let reason = format!(
-            "{place} paid {amount} units of {asset} to {address}, and the log lacks this confirmed deposit"
-        );
+        let reason = reasons::unrecorded_deposit(place, asset.amount(*amount), address);
         Ok(self.disagree(reason, memory))
     }
 
@@ -139,10 +136,10 @@ impl Observer {
         };
         if memory.confirmed_content != Some(deposit.content) {
             if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
-                let DepositSeen { amount, asset, address, .. } = &deposit.seen;
-                let reason = format!(
-                    "the log has a deposit of {amount} units of {asset} to {address}, but {objection}"
-                );
+                let DepositSeen { amount, asset, address, block, .. } = &deposit.seen;
+                let amount = asset.amount(*amount);
+                let reason =
+                    reasons::deposit_contradicted(amount, address, block.height, objection);
                 return Ok(self.disagree(reason, memory));
             }
             memory.confirmed_content = Some(deposit.content);
@@ -152,7 +149,7 @@ impl Observer {
         Ok(if deposit.is_credited {
             Next::Done
         } else {
-            Next::Wait(StateReason::new("its credit"))
+            Next::Wait(StateReason::new(reasons::awaiting_deposit_credit()))
         })
     }
 
@@ -193,34 +190,27 @@ impl Observer {
         chain: &Chain,
         id: DepositId,
         deposit: &ConfirmedDeposit,
-    ) -> Result<Option<String>, StepError> {
+    ) -> Result<Option<Reason>, StepError> {
         let ConfirmedDeposit { seen, confirmations, .. } = deposit;
         let height = seen.block.height;
         if chain.confirmed_height(*confirmations).await? < Some(height) {
-            return Ok(Some(format!(
-                "block {height} has fewer than {confirmations} confirmations"
-            )));
+            return Ok(Some(reasons::block_unconfirmed(*confirmations)));
         }
         let deposits = chain.deposits(&self.custody, height).await?;
-        let objection = match deposits.get(&id) {
-            None => Some("lacks it"),
+        Ok(match deposits.get(&id) {
+            None => Some(reasons::deposit_not_in_block()),
             Some(on_chain)
                 if self.custody.read(|state| is_from_unrecorded_payment(state, on_chain)) =>
             {
-                Some("has it from an address of ours, and the log has no such payment")
+                Some(reasons::deposit_from_unrecorded_transfer())
             }
             Some(on_chain) => mismatch(chain.network, seen, on_chain),
-        };
-        Ok(objection.map(|objection| format!("block {height} {objection}")))
+        })
     }
 }
 
 /// Says how a block's deposit differs from the log's.
-fn mismatch(
-    network: Network,
-    recorded: &DepositSeen,
-    on_chain: &DepositSeen,
-) -> Option<&'static str> {
+fn mismatch(network: Network, recorded: &DepositSeen, on_chain: &DepositSeen) -> Option<Reason> {
     // The rules derive the account from the address, and officers can hold a deposit into another one.
     let expected = DepositSeen {
         account: recorded.account,
@@ -231,17 +221,15 @@ fn mismatch(
     let claims_no_source_addresses =
         recorded.source_addresses.is_none() && network.funds().has_utxos();
     if recorded.block != on_chain.block {
-        Some("has another hash")
+        Some(reasons::block_hash_differs())
     } else if *recorded != expected {
-        Some("has another payment in its place")
+        Some(reasons::deposit_details_differ())
     } else if claims_no_source_addresses || recorded.source_addresses == on_chain.source_addresses {
         None
     } else if on_chain.source_addresses.is_none() {
-        Some(
-            "has it from source addresses that this node can't tell: it needs an index of transactions",
-        )
+        Some(reasons::source_addresses_unavailable())
     } else {
-        Some("has it from other source addresses")
+        Some(reasons::source_addresses_differ())
     }
 }
 
@@ -293,6 +281,9 @@ mod tests {
     fn only_the_server_may_not_know_the_source_addresses_of_a_utxo() {
         let without_source_addresses = DepositSeen { source_addresses: None, ..deposit() };
         assert_eq!(mismatch(Network::BITCOIN, &without_source_addresses, &deposit()), None);
-        assert!(mismatch(Network::BITCOIN, &deposit(), &without_source_addresses).is_some());
+        assert_eq!(
+            mismatch(Network::BITCOIN, &deposit(), &without_source_addresses),
+            Some(reasons::source_addresses_unavailable())
+        );
     }
 }

@@ -17,7 +17,7 @@ mod deposits;
 mod transfers;
 
 use self::{balances::BalancesMemory, chain::Chain, transfers::TransferMemory};
-use crate::CustodyConnection;
+use crate::{CustodyConnection, reasons};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    DepositId, Digest, Network, State, Stream, Timestamp, TransferId,
+    DepositId, Digest, Network, Reason, State, Stream, Timestamp, TransferId,
     attestation::{AttestedFact, MAX_FACTS},
     awaits_observer, fact_content,
     governance::Role,
@@ -245,15 +245,15 @@ impl Observer {
         }
     }
 
-    fn wait(&self, reason: impl Into<strongroom_domain::Reason>, pause: Duration) -> StateReason {
+    fn wait(&self, reason: Reason, pause: Duration) -> StateReason {
         StateReason::new(reason).until(after(self.custody.now(), pause))
     }
 
     /// Looks again soon, and raises an alert if the log and the chain go on disagreeing.
-    fn disagree(&self, reason: String, memory: &mut ObserverMemory) -> Next {
+    fn disagree(&self, finding: Reason, memory: &mut ObserverMemory) -> Next {
         memory.looks = memory.looks.saturating_add(1);
-        let wait = self.wait(reason, self.settings.pause_after(memory.looks));
-        Next::Wait(with_alert(wait).delayed(self.settings.alert_after()))
+        let until = after(self.custody.now(), self.settings.pause_after(memory.looks));
+        Next::Wait(finding_alert(finding).until(until).delayed(self.settings.alert_after()))
     }
 
     /// Signs the facts that the nodes have shown, unless enough others have, or the log says something else now.
@@ -279,12 +279,13 @@ impl Observer {
             memory.next_signature =
                 after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
         }
-        Ok(Next::Wait(StateReason::new("the next signature").until(memory.next_signature)))
+        Ok(Next::Wait(
+            StateReason::new(reasons::awaiting_next_attestation()).until(memory.next_signature),
+        ))
     }
 }
 
-fn with_alert(wait: StateReason) -> StateReason {
-    let action = "look at the chain yourself. If the observer's node is right, the custody server may be stolen: \
-                  stop the signers";
-    wait.alert_with(Role::Officer, action)
+/// Alerts a security officer to a disagreement between the log and a chain.
+fn finding_alert(finding: Reason) -> StateReason {
+    StateReason::new(reasons::observer_finding(finding)).alert(Role::Officer)
 }

@@ -2,10 +2,11 @@
 //! payment is freed, or paid by a transaction that only time excludes, once observers see that no attempt can pay.
 
 use super::{Observer, ObserverMemory, chain::Chain};
+use crate::reasons;
 use std::collections::BTreeMap;
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
-    Digest, Network, State, Timestamp, TransferId, Txid,
+    Digest, Network, Reason, State, Timestamp, TransferId, Txid,
     attestation::AttestedFact,
     fact_content,
     transfer::{Confirmed, ReturnPurpose, Transfer},
@@ -79,7 +80,7 @@ impl Observer {
         }
         let Some(chain) = chain else { return Ok(Next::Done) };
         let Some(open_transfer) = open_transfer else {
-            return Ok(Next::Wait(StateReason::new("its next entry")));
+            return Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_entry())));
         };
         let is_unpaid = memory.confirmed_content == Some(open_transfer.content)
             || if open_transfer.must_expire {
@@ -92,7 +93,7 @@ impl Observer {
             self.agree(open_transfer.fact, open_transfer.content);
         }
         let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
-        Ok(Next::Wait(self.wait("its outcome on the chain", pause)))
+        Ok(Next::Wait(self.wait(reasons::awaiting_transfer_outcome(), pause)))
     }
 
     fn open_transfer(&self, state: &State, id: TransferId) -> Option<OpenTransfer> {
@@ -127,7 +128,7 @@ impl Observer {
     async fn objection_to_payment(
         &self,
         memory: &mut TransferMemory,
-    ) -> Result<Option<String>, StepError> {
+    ) -> Result<Option<Reason>, StepError> {
         let unchecked = memory.payment.as_ref().filter(|_| !memory.is_payment_on_chain);
         let Some(ClaimedPayment { network, confirmed, confirmations, .. }) = unchecked else {
             return Ok(None);
@@ -136,33 +137,31 @@ impl Observer {
         let Confirmed { transaction, block, fee, .. } = confirmed;
         let objection = match chain.node.status(transaction, block.height).await? {
             TransactionStatus::Unknown | TransactionStatus::InMempool => {
-                "no block has it".to_owned()
+                reasons::transaction_not_in_block()
             }
             TransactionStatus::InBlock(Inclusion { at, .. }) if at != *block => {
-                format!("it is in block {} {}", at.height, at.hash)
+                reasons::transaction_in_other_block(at.height, at.hash)
             }
             TransactionStatus::InBlock(Inclusion { succeeded: false, .. }) => {
-                "it has failed".to_owned()
+                reasons::transaction_failed_in_block()
             }
             TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. })
                 if cost != *fee && confirmed.cpfp.is_none() =>
             {
-                format!("it cost {cost} units, not {fee}")
+                let asset = network.native_asset();
+                reasons::transaction_fee_differs(asset.amount(cost), asset.amount(*fee))
             }
             TransactionStatus::InBlock(inclusion)
                 if inclusion.confirmations < u64::from(*confirmations) =>
             {
-                format!("it has fewer than {confirmations} confirmations")
+                reasons::block_unconfirmed(*confirmations)
             }
             TransactionStatus::InBlock(_) => {
                 memory.is_payment_on_chain = true;
                 return Ok(None);
             }
         };
-        let height = block.height;
-        Ok(Some(format!(
-            "the log says that {transaction} paid in block {height} of {network}, but {objection}"
-        )))
+        Ok(Some(reasons::confirmation_contradicted(transaction, block.height, *network, objection)))
     }
 }
 

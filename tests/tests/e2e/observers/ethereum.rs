@@ -226,7 +226,8 @@ impl ObservedWallet {
         self.restart_observer();
         self.alerts.await_alert(&format!("balances on {NETWORK}"));
         let output = self.strongroom.observer().output();
-        assert!(output.contains("4321 units less than in the log"), "the alert names another gap");
+        let shortfall = "shortfall of 0.000000000000004321 ETH";
+        assert!(output.contains(shortfall), "the alert names another gap");
         self.set_balance(balance);
     }
 

@@ -1,0 +1,67 @@
+//! The observer's findings, state reasons and step errors. None of them is stored in the log.
+
+use strongroom_domain::{Address, BlockHash, Network, Reason, Txid, WalletId, reason::AssetAmount};
+
+strongroom_domain::define_reasons! {
+    // Alerts.
+    observer_finding(cause: Reason) =
+        "{cause}",
+        next "Check the chain with an independent node or explorer. If the observer's node is \
+              right, the custody server may be compromised: stop the signers";
+    log_verification_stopped() =
+        "the log is invalid or can't be copied, so this service has exited",
+        next "Check the service's output. If the log is invalid, stop the signers";
+
+    // Findings about balances.
+    unrecorded_balance_changes(network: Network, discrepancies: Vec<Reason>) =
+        "funds moved on {network} without a log entry: {discrepancies}";
+    observed_surplus(wallet: WalletId, amount: AssetAmount) =
+        "wallet {wallet} has a surplus of {amount}";
+    observed_shortfall(wallet: WalletId, amount: AssetAmount) =
+        "wallet {wallet} has a shortfall of {amount}";
+
+    // Findings about deposits.
+    excessive_confirmations(confirmations: u32) =
+        "the policy requires {confirmations} confirmations, which take more than a day, so new \
+         blocks are not being verified";
+    unrecorded_deposit(transaction: &str, amount: AssetAmount, address: &Address) =
+        "transaction {transaction} paid {amount} to {address}, but the log has no such confirmed \
+         deposit";
+    deposit_contradicted(amount: AssetAmount, address: &Address, height: u64, cause: Reason) =
+        "the log records a deposit of {amount} to {address} in block {height}, but {cause}";
+    block_unconfirmed(required: u32) = "that block has fewer than {required} confirmations";
+    block_hash_differs() = "the chain's block at that height has a different hash";
+    deposit_not_in_block() = "that block doesn't contain it";
+    deposit_from_unrecorded_transfer() =
+        "it came from one of our addresses, and the log has no matching transfer";
+    deposit_details_differ() = "that block has a different deposit at the same txid and index";
+    source_addresses_unavailable() =
+        "the observer's node needs a transaction index to verify its source addresses";
+    source_addresses_differ() = "the chain shows different source addresses";
+
+    // Findings about transfers.
+    confirmation_contradicted(txid: &Txid, height: u64, network: Network, cause: Reason) =
+        "the log records transaction {txid} as confirmed in block {height} of {network}, but \
+         {cause}";
+    transaction_not_in_block() = "no block contains it";
+    transaction_in_other_block(height: u64, hash: BlockHash) = "it is in block {height} ({hash})";
+    transaction_failed_in_block() = "it failed on chain";
+    transaction_fee_differs(actual: AssetAmount, recorded: AssetAmount) =
+        "its fee was {actual}, not {recorded}";
+
+    // State reasons.
+    awaiting_next_block() = "waiting for the next block";
+    awaiting_balance_comparison() = "waiting for the next balance comparison";
+    awaiting_deposit_credit() = "waiting for the deposit to be credited";
+    awaiting_transfer_entry() = "waiting for the transfer's next log entry";
+    awaiting_transfer_outcome() = "waiting for the transfer's outcome on chain";
+    awaiting_next_attestation() = "waiting to sign the next attestation";
+
+    // Step errors.
+    node_busy_scanning() = "the node is busy with another scan";
+    node_missing_block(height: u64) = "the node doesn't have block {height}";
+    custody_server_unavailable() = "the custody server is unavailable";
+    custody_server_refused() = "the custody server refused the request";
+    acknowledged_entry_missing() =
+        "the custody server accepted the request, but its log has no new entry for it";
+}

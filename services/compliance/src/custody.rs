@@ -5,6 +5,7 @@
 
 use crate::{
     payment::is_open,
+    reasons,
     reviews::{Reviews, first_open},
     travel::Ids,
 };
@@ -62,14 +63,10 @@ impl CustodyClient {
         if let ScreeningSubject::Transfer(id) = &about
             && !self.read(|state| state.transfers.get(id).is_some_and(is_open))
         {
-            let reason =
-                "its transaction is signed already, or it is over: it can no longer be stopped";
-            return Err(StepError::Failed(reason.to_owned().into()));
+            return Err(StepError::Failed(reasons::review_too_late()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {
-            let reason = "the policy requires no check of it that officers haven't cleared. Only a freeze \
-                           stops it, which all users can see";
-            return Err(StepError::Failed(reason.to_owned().into()));
+            return Err(StepError::Failed(reasons::no_check_to_review()));
         };
         // From now on, `apply_reviews` lets the check wait for officers instead of clearing the payment.
         self.reviews.add(&about, &check)?;

@@ -39,6 +39,7 @@ use crate::{
     names::{compare_names, rules},
     people,
     private::{GENERAL, Kind, Person, Record},
+    reasons,
     retention::left_at,
     travel::{Holder, Message, PayeeRequest, Task},
 };
@@ -122,17 +123,7 @@ fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
     if is_in_scope && caller.roles.contains(&Role::Initiator) {
         return Ok(());
     }
-    let reason =
-        format!("the service account needs the role initiator, and no scopes or `{operation}`");
-    Err(Refusal::new(ErrorCode::RoleMissing, reason))
-}
-
-fn stored_already(command: &str) -> Failure {
-    let reason = format!(
-        "something is stored about this already, and a service account can't change it: ask a compliance \
-         officer to use `strongroom-compliance {command}`"
-    );
-    Refusal::new(ErrorCode::SubjectInvalid, reason).into()
+    Err(Refusal::new(ErrorCode::RoleMissing, reasons::intake_not_permitted(operation)))
 }
 
 impl Intake {
@@ -203,7 +194,7 @@ impl Intake {
             }
         }
         if let Some(since) = self.custody.read(|state| left_at(state, client)) {
-            let reason = format!("client {client} left at {since}");
+            let reason = reasons::client_offboarded(client, since);
             return Err(Refusal::new(ErrorCode::ClientInactive, reason).into());
         }
         Ok(())
@@ -222,7 +213,11 @@ impl Intake {
             // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
             for subject in self.store.private.subjects_of(parties.client)? {
                 if !people(&self.store.private, subject)?.0.is_empty() {
-                    return Err(stored_already("data add"));
+                    return Err(Refusal::new(
+                        ErrorCode::SubjectInvalid,
+                        reasons::identity_already_stored(),
+                    )
+                    .into());
                 }
             }
             self.add(parties, record)?
@@ -251,7 +246,9 @@ impl Intake {
             }
         }
         if !is_first {
-            return Err(stored_already("travel payee"));
+            return Err(
+                Refusal::new(ErrorCode::SubjectInvalid, reasons::payee_already_stored()).into()
+            );
         }
         let message = Message::Payee(payee);
         let record =
@@ -265,8 +262,9 @@ impl Intake {
         let subject = record.head.subject;
         let purpose = record.head.purpose;
         if self.custody.read(|state| state.subjects.erased_at(subject, purpose).is_some()) {
-            let reason = "this data was erased, and only a compliance officer can store it again";
-            return Err(Refusal::new(ErrorCode::SubjectInvalid, reason).into());
+            return Err(
+                Refusal::new(ErrorCode::SubjectInvalid, reasons::personal_data_erased()).into()
+            );
         }
         record.head.service_account = Some(service_account);
         // The access log comes first, so that a crash hides nothing.

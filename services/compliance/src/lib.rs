@@ -57,6 +57,7 @@ mod lists;
 mod names;
 mod payment;
 pub mod private;
+pub mod reasons;
 mod retention;
 mod reviews;
 pub mod screening;

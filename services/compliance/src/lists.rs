@@ -2,7 +2,7 @@
 //! Signers then
 //! refuse to pay what they name.
 
-use crate::{CustodyClient, names::rules};
+use crate::{CustodyClient, names::rules, reasons};
 use anyhow::{Context as _, anyhow, ensure};
 use std::{
     collections::BTreeSet,
@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Address, State, Stream, Timestamp,
+    Address, Reason, State, Stream, Timestamp,
     governance::Role,
     lists::{ListRead, MAX_CHANGES},
     policy::{Label, ListRules},
@@ -87,9 +87,8 @@ impl Job for Lists {
             return Ok(Next::Done);
         };
         let Some(source) = Source::for_list(&list.to_string()) else {
-            let wait = StateReason::new(format!("this version can't read the list {list}"));
-            let action = "take it out of the policy, or use a version that knows it";
-            return Ok(Next::Wait(wait.alert_with(Role::Administrator, action)));
+            let wait = StateReason::new(reasons::list_unsupported(list));
+            return Ok(Next::Wait(wait.alert(Role::Administrator)));
         };
         let now = self.custody.now();
         let alert_after_s = rules.max_age_s / 2;
@@ -102,38 +101,36 @@ impl Job for Lists {
             file_time.is_some_and(|file_time| read_at.is_none_or(|read_at| file_time > read_at));
         if let Some(due) = due.filter(|due| now < *due && !is_new) {
             // It looks for a new file every minute.
-            let reason = format!("the next reading of the list {list}, at {due}");
-            return Ok(Next::Wait(StateReason::new(reason)));
+            return Ok(Next::Wait(StateReason::new(reasons::awaiting_list_update(list, due))));
         }
         // The institution's own file is true as long as it is there, so it is read again although it is old.
         let has_own = source.url.is_none() && file_time.is_some();
         let read = if is_new || has_own {
             self.read(source, list).await?
         } else {
-            Err("no newer file has been imported".to_owned())
+            Err(reasons::no_newer_list_file())
         };
         let Err(mut problem) = read else { return Ok(Next::Continue) };
         let is_stale = file_time.is_none_or(|file_time| now >= after(file_time, DOWNLOAD_INTERVAL));
         if let (Some(url), Some(http), true) = (source.url, &self.download, is_stale) {
             match self.download(http, source.list, url).await {
                 Ok(()) => return Ok(Next::Continue),
-                Err(error) => problem = format!("{url}: {error}"),
+                Err(error) => problem = reasons::list_download_failed(url).with_diagnostic(error),
             }
         }
-        let wait = StateReason::new(format!("the list {list}: {problem}"));
+        let wait = StateReason::new(reasons::list_update_failed(list, problem));
         // Once it is too old, nothing is paid any more.
         let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alert_after_s));
-        let action = format!("import a file: `strongroom-compliance lists import {list} FILE`");
-        Ok(Next::Wait(if is_old { wait.alert_with(Role::Compliance, action) } else { wait }))
+        Ok(Next::Wait(if is_old { wait.alert(Role::Compliance) } else { wait }))
     }
 }
 
 impl Lists {
     async fn download(&self, http: &reqwest::Client, list: &str, url: &str) -> anyhow::Result<()> {
         let response = http.get(url).send().await?;
-        ensure!(response.status().is_success(), "it responds with {}", response.status());
+        ensure!(response.status().is_success(), "the publisher returned {}", response.status());
         let bytes = read_body(response, MAX_FILE_BYTES).await?;
-        import(&self.directory, list, &bytes.context("it is longer than any list")?).map(drop)
+        import(&self.directory, list, &bytes.context("the file exceeds the size limit")?).map(drop)
     }
 
     /// Has the next changes of the newest file recorded. Returns why not, if it can't be used.
@@ -141,14 +138,14 @@ impl Lists {
         &self,
         source: &'static Source,
         list: &Label,
-    ) -> Result<Result<(), String>, StepError> {
+    ) -> Result<Result<(), Reason>, StepError> {
         let directory = self.directory.clone();
         // A large file takes seconds, so another thread reads it.
         let reading = tokio::task::spawn_blocking(move || read_newest_file(&directory, source));
         let read = reading.await.map_err(StepError::unavailable)?;
         let (file, file_addresses) = match read {
             Ok(read) => read,
-            Err(error) => return Ok(Err(error.to_string())),
+            Err(error) => return Ok(Err(reasons::list_file_unreadable().with_diagnostic(error))),
         };
         let (log_addresses, before) = self.custody.read(|state| {
             let addresses = state.lists.addresses(list).cloned().collect::<BTreeSet<_>>();
@@ -179,7 +176,7 @@ impl Lists {
         match self.custody.read_list(read).await {
             Ok(()) => Ok(Ok(())),
             // Officers can accept a file that is older, or lacks many entries. For that, they need its hash.
-            Err(StepError::Failed(reason)) => Ok(Err(format!("{reason} (SHA-256 {sha256})"))),
+            Err(StepError::Failed(reason)) => Ok(Err(reasons::list_file_refused(sha256, reason))),
             Err(error) => Err(error),
         }
     }

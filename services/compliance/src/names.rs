@@ -9,6 +9,7 @@ use crate::{
     ComplianceStore, CustodyClient,
     lists::needed_lists,
     private::{GENERAL, Kind, NotListed, Person, Store, StoreError},
+    reasons,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +19,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    ClientId, Digest, State, Stream, SubjectId,
+    ClientId, Digest, Reason, State, Stream, SubjectId,
     clients::ClientStatus,
     governance::Role,
     policy::{ComplianceRules, Label, ListRules},
@@ -248,12 +249,8 @@ impl fmt::Display for NameItem {
     }
 }
 
-fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> StateReason {
-    let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
-    let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
-    let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
-                  it is a false positive";
-    StateReason::new(reason).alert_with(Role::Compliance, action)
+fn review_alert(matches: Reason) -> StateReason {
+    StateReason::new(reasons::name_review_required(matches)).alert(Role::Compliance)
 }
 
 impl NameWatch {
@@ -263,7 +260,7 @@ impl NameWatch {
         let (known_as, similar) =
             self.store.run(move |store| index.compare(&store.private, subject)).await?;
         if !similar.is_empty() {
-            return Ok(Next::Wait(review_alert(&[subject].into(), "listed ones")));
+            return Ok(Next::Wait(review_alert(reasons::new_subject_matches_list(subject))));
         }
         let client = self.store.run(move |store| store.private.client_of(subject)).await?;
         let is_known = !known_as.is_empty();
@@ -332,7 +329,8 @@ impl NameWatch {
         if !similar.is_empty() {
             // All subjects are compared again, until officers have decided about all of them.
             let again = self.custody.now().plus_seconds(REVIEW_INTERVAL_S);
-            let alert = review_alert(&similar, &format!("new ones on the list {list}"));
+            let shown = similar.iter().take(MAX_SHOWN_SUBJECTS).copied().collect();
+            let alert = review_alert(reasons::new_list_entries_match(list, similar.len(), shown));
             return Ok(Next::Wait(alert.until(again)));
         }
 

@@ -5,6 +5,7 @@ use crate::{
     ComplianceStore, CustodyClient,
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
+    reasons,
     store::Tray,
 };
 use std::{
@@ -168,16 +169,14 @@ impl PersonalDataJob {
             self.custody.record_subject(Command::DestroyKey(destroyed)).await?;
             return Ok(Next::Continue);
         }
-        let wait = StateReason::new("the next change of keys").until(now.plus_seconds(DAY_S));
         let today = Date::from_timestamp(now);
         let is_due = self.custody.read(|state| is_backup_test_due(&state.subjects, tested, today));
-        Ok(Next::Wait(if is_due {
-            let action = "restore a backup of personal data as a test: `strongroom-compliance data \
-                          check-backup`. Older ones become unreadable after 30 days";
-            wait.alert_with(Role::Compliance, action)
+        let wait = if is_due {
+            StateReason::new(reasons::backup_test_due()).alert(Role::Compliance)
         } else {
-            wait
-        }))
+            StateReason::new(reasons::awaiting_backup_key_rotation())
+        };
+        Ok(Next::Wait(wait.until(now.plus_seconds(DAY_S))))
     }
 
     /// Looks at the next clients in the order in which they left. Returns those whose data is due, and the last one
@@ -216,7 +215,9 @@ impl PersonalDataJob {
         let (due, last) = self.due(last);
         if last.is_none() {
             let tomorrow = self.custody.now().plus_seconds(DAY_S);
-            return Ok(Next::Wait(StateReason::new("the next day").until(tomorrow)));
+            return Ok(Next::Wait(
+                StateReason::new(reasons::awaiting_retention_check()).until(tomorrow),
+            ));
         }
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
@@ -299,7 +300,9 @@ impl PersonalDataJob {
         };
         let until = day.plus(1).start();
         if until > now {
-            return Ok(Next::Wait(StateReason::new("the end of the day").until(until)));
+            return Ok(Next::Wait(
+                StateReason::new(reasons::awaiting_access_log_seal()).until(until),
+            ));
         }
         let root = self.store.run(move |store| store.end_day(day, previous_root, now)).await?;
         // After a crash here, the next step computes the same root, because a day ends only once.

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::{CliOutput, ExtraUserConfigFile, parse_label, read_file, read_json};
@@ -113,12 +113,12 @@ pub(super) struct CarryOut {
 }
 
 /// Reads a purpose. Refuses `case`, because a file must belong to one case.
-fn purpose(text: &str) -> Result<Purpose, String> {
+fn purpose(text: &str) -> Result<Purpose> {
     let mut others = Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case);
     let names = others.clone().map(Purpose::name).collect::<Vec<_>>().join(", ");
     let purpose = others.find(|purpose| purpose.name() == text);
     purpose.ok_or_else(|| {
-        format!("expected one of {names}. For a case: `strongroom-compliance case attach`")
+        anyhow!("expected one of {names}. For a case: `strongroom-compliance case attach`")
     })
 }
 

@@ -37,7 +37,7 @@ use strongroom_worker::StepError;
 
 use background::ListEntries;
 
-use crate::{ComplianceStore, CustodyClient, cases::Cases, private::StoreError};
+use crate::{ComplianceStore, CustodyClient, cases::Cases, private::StoreError, reasons};
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -114,7 +114,7 @@ impl FromRequestParts<Site> for Officer {
             return Err(Problem(Failure::StepUpNeeded));
         }
         if !caller.roles.contains(&Role::Compliance) {
-            let reason = "only users with the role compliance see these pages";
+            let reason = reasons::compliance_role_required();
             return Err(Failure::from(Refusal::new(ErrorCode::RoleMissing, reason)).into());
         }
         let has_stepped_up = caller.stepped_up();

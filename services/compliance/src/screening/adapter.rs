@@ -2,6 +2,7 @@
 //! `{"level": "…", "categories": ["…"]}`.
 
 use super::{Finding, Question, ScreeningQuery, ScreeningService};
+use crate::reasons;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use strongroom_http::read_body;
@@ -45,12 +46,7 @@ impl ScreeningService for Adapter {
             let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
             // The error would quote the response, which can contain personal data.
-            let wrong = |_quotes| {
-                Unavailable(
-                    format!("{} must respond with `level` and `categories` in JSON", self.name)
-                        .into(),
-                )
-            };
+            let wrong = |_quotes| Unavailable(reasons::screening_response_invalid(&self.name));
             let ServiceResponse { level, categories } = response.map_err(wrong)?;
             Ok(Finding { level, categories, raw })
         })
@@ -58,10 +54,8 @@ impl ScreeningService for Adapter {
 }
 
 /// The host, for errors. A provider's access key can be in the path.
-fn host(url: &str) -> String {
-    let url = reqwest::Url::parse(url).ok();
-    let host = url.as_ref().and_then(reqwest::Url::host_str);
-    host.unwrap_or("a service without a valid URL").to_owned()
+fn host(url: &str) -> Option<String> {
+    reqwest::Url::parse(url).ok()?.host_str().map(str::to_owned)
 }
 
 /// Posts JSON, and returns the response.
@@ -71,26 +65,27 @@ pub(super) async fn post(
     access_token: Option<&SecretText>,
     body: &impl Serialize,
 ) -> Result<Vec<u8>, StepError> {
-    let host = host(url);
-    let failed =
-        |error: reqwest::Error| Unavailable(format!("{host}: {}", error.without_url()).into());
+    let host = host(url).ok_or_else(|| Unavailable(reasons::screening_url_invalid()))?;
+    let failed = |error: reqwest::Error| {
+        Unavailable(reasons::screening_request_failed(&host).with_diagnostic(error.without_url()))
+    };
     let mut request = http.post(url).json(body);
     if let Some(access_token) = access_token {
         request = request.bearer_auth(access_token.expose());
     }
     let response = request.send().await.map_err(failed)?;
     if !response.status().is_success() {
-        return Err(Unavailable(format!("{host} responds with {}", response.status()).into()));
+        return Err(Unavailable(reasons::screening_http_error(&host, response.status().as_u16())));
     }
     let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
     body.ok_or_else(|| {
-        Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes").into())
+        Unavailable(reasons::screening_response_too_large(&host, MAX_RESPONSE_BYTES))
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Adapter, Question, ScreeningQuery, ScreeningService as _};
+    use super::{Adapter, Question, ScreeningQuery, ScreeningService as _, StepError};
     use std::time::Duration;
     use strongroom_domain::Network;
     use tokio::{
@@ -99,7 +94,7 @@ mod tests {
     };
 
     /// Responds to one request. Returns what the adapter makes of it, and the request.
-    async fn respond_with(status: &str, body: &str) -> (Result<String, String>, String) {
+    async fn respond_with(status: &str, body: &str) -> (Result<String, StepError>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/screen", listener.local_addr().unwrap());
         let response = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
@@ -118,7 +113,7 @@ mod tests {
         let name = "trm".to_owned();
         let service = Adapter { http, name, url, token: None, gets_names: false };
         let finding = service.ask(&question()).await;
-        let level = finding.map(|finding| finding.level).map_err(|error| error.to_string());
+        let level = finding.map(|finding| finding.level);
         (level, server.await.unwrap())
     }
 
@@ -140,7 +135,7 @@ mod tests {
     #[tokio::test]
     async fn a_service_that_responds_with_nonsense_has_not_responded() {
         let (level, request) = respond_with("200 OK", r#"{"level":"low","other":1}"#).await;
-        assert_eq!(level, Ok("low".to_owned()));
+        assert_eq!(level.unwrap(), "low");
         assert!(request.contains(r#"{"id":"1-0","about":{"address":{"network":"#), "{request}");
         for (status, body) in [
             ("200 OK", ""),
@@ -149,7 +144,7 @@ mod tests {
             ("200 OK", r#"{"level":"low","categories":"Smith"}"#),
             ("500 Oops", r#"{"level":"low"}"#),
         ] {
-            let refused = respond_with(status, body).await.0.unwrap_err();
+            let refused = respond_with(status, body).await.0.unwrap_err().to_string();
             let is_secret = refused.contains("Smith") || refused.contains("/screen");
             assert!(!is_secret, "errors are logged: {refused}");
         }

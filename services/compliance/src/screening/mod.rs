@@ -15,6 +15,7 @@ use crate::{
     payment::{Payment, changed_by, is_open, topic_of},
     people,
     private::{Kind, Person, Record},
+    reasons,
 };
 use futures::future::BoxFuture;
 use serde::Serialize;
@@ -178,10 +179,8 @@ impl Job for Screening {
     async fn step(&self, about: &ScreeningSubject, (): &mut ()) -> Result<Next, StepError> {
         let Some(name) = self.next_service(about) else { return Ok(Next::Done) };
         let Some(service) = self.service(&name) else {
-            let wait = StateReason::new(format!("no service here is called {name}"));
-            let action =
-                "add it to the compliance server's configuration, or take it out of the policy";
-            let wait = wait.alert_with(Role::Administrator, action);
+            let reason = reasons::screening_service_not_configured(&name);
+            let wait = StateReason::new(reason).alert(Role::Administrator);
             return Ok(Next::Wait(wait.shared(name.to_string())));
         };
         let Some(ScreenedPayment { client, mut queries }) =

@@ -1,8 +1,9 @@
 //! Sanctions lists as a service called `names`. Its levels are `none` and `alike`.
 
 use super::{Finding, Question, ScreeningQuery, ScreeningService};
-use crate::NameIndex;
+use crate::{NameIndex, reasons};
 use futures::future::BoxFuture;
+use std::fmt::Display;
 use strongroom_worker::StepError::{self, Unavailable};
 
 /// Compares the client's own names. If none is stored here, this service isn't asked, and humans decide.
@@ -20,11 +21,13 @@ impl ScreeningService for ListedNames {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Name { person, cleared_entries } = &question.about else {
-                return Err(Unavailable("it only knows names".to_owned().into()));
+                return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
             };
             let index = self.0.clone();
             let person = person.clone();
-            let failed = |error: &dyn ToString| Unavailable(error.to_string().into());
+            let failed = |error: &dyn Display| {
+                Unavailable(reasons::name_matching_failed().with_diagnostic(error))
+            };
             let similar = tokio::task::spawn_blocking(move || index.matches(&person)).await;
             let mut similar =
                 similar.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;

@@ -2,6 +2,7 @@
 //! `sanctioned`.
 
 use super::{Finding, Question, ScreeningQuery, ScreeningService, adapter::post};
+use crate::reasons;
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -40,10 +41,10 @@ impl ScreeningService for SanctionsOracle {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Address { network, address } = &question.about else {
-                return Err(Unavailable("the oracle only knows addresses".to_owned().into()));
+                return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
             };
             let Some(OracleConfig { url, contract }) = self.networks.get(network) else {
-                return Err(Unavailable(format!("no oracle is known on {network}").into()));
+                return Err(Unavailable(reasons::oracle_not_configured(*network)));
             };
             let account = address.as_str().trim_start_matches("0x").to_lowercase();
             let call = json!({ "to": contract, "data": format!("0x{SELECTOR}{account:0>64}") });
@@ -53,9 +54,8 @@ impl ScreeningService for SanctionsOracle {
             let raw = post(&self.http, url, None, &body).await?;
             let response: Value = serde_json::from_slice(&raw).unwrap_or_default();
             let level = level(response.get("result").and_then(Value::as_str).unwrap_or_default());
-            let level = level.ok_or_else(|| {
-                Unavailable(format!("the oracle on {network} doesn't respond").into())
-            })?;
+            let level =
+                level.ok_or_else(|| Unavailable(reasons::oracle_response_invalid(*network)))?;
             Ok(Finding { level: level.to_owned(), categories: Vec::new(), raw })
         })
     }

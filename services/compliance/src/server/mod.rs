@@ -98,10 +98,11 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let handle = worker.handle();
     let ended = tokio::select! {
         reason = handle.failed() => Err(failed(reason)),
-        Some(ended) = serving.join_next() => {
-            let reason = ended.map_err(|error| error.to_string()).and_then(|ended| ended).err();
-            Err(failed(reason.unwrap_or_default()))
-        }
+        Some(ended) = serving.join_next() => Err(match ended {
+            Ok(Ok(())) => failed("a listener stopped unexpectedly"),
+            Ok(Err(error)) => failed(error),
+            Err(error) => failed(error),
+        }),
         () = stop_requested => Ok(()),
     };
     stop.send_replace(true);

@@ -49,9 +49,9 @@ pub async fn serve(
     service: TravelRuleService,
     tasks: mpsc::UnboundedSender<Task>,
     stop: watch::Receiver<bool>,
-) -> Result<(), String> {
+) -> Result<(), rustls::Error> {
     let limits = Limits::default();
-    let tls = service.trp_client.listening().map_err(|error| error.to_string())?;
+    let tls = service.trp_client.listening()?;
     let server = Arc::new(TravelServer { service, rates: RateLimits::new(&limits), tasks });
     let in_time = middleware::from_fn_with_state(limits.request_timeout_s, time);
     let router = Router::new().fallback(take).layer(in_time).with_state(server);

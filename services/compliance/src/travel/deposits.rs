@@ -65,7 +65,7 @@ impl TravelRuleService {
             return Ok(Next::Done);
         }
         let mailbox = self.store.ids.payers(payment.network, &payment.address);
-        let messages = self.messages_about(mailbox, id.to_string()).await?;
+        let messages = self.messages_about(mailbox, Some(id.to_string())).await?;
         let reported = origin(&messages, &payment, decimals, &self.identifiers);
         let origin = if reported == Origin::Unknown && is_own { Origin::Own } else { reported };
         let mut next = Next::Done;
@@ -119,7 +119,7 @@ impl TravelRuleService {
             return Ok(topic == Some(deposit.0));
         }
         let mailbox = self.store.ids.payers(payment.network, &payment.address);
-        let messages = self.messages_about(mailbox, String::new()).await?;
+        let messages = self.messages_about(mailbox, None).await?;
         let number = |message: &Message| {
             let Message::Received(Received { tls_key, request, .. }) = message else { return None };
             Some(self.store.ids.inquiry(tls_key, request))
@@ -130,8 +130,9 @@ impl TravelRuleService {
         };
         let about = inquiry.to_string();
         // The counterparty VASP can have repeated the inquiry.
-        let is_related =
-            |message: &Message| message.about() == about || number(message) == Some(inquiry_number);
+        let is_related = |message: &Message| {
+            message.about().as_ref() == Some(&about) || number(message) == Some(inquiry_number)
+        };
         let related = messages.iter().filter(|(_, _, message)| is_related(message));
         let related: Vec<_> = related.map(|(record, _, _)| *record).collect();
         // First, so that after a crash the counterparty VASP can't repeat the inquiry, and clear another deposit with
@@ -166,7 +167,7 @@ impl TravelRuleService {
             }
             are_own = false;
             let mailbox = self.store.ids.payee(client, network, sender);
-            let messages = self.messages_about(mailbox, String::new()).await?;
+            let messages = self.messages_about(mailbox, None).await?;
             if source_addresses.len() == 1
                 && is_test_payment(&messages, payment, now)
                 && !has_proven(&messages, id)

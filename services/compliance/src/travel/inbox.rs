@@ -9,7 +9,7 @@ use super::{
     transfers::{human_response, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
-use crate::{names::rules, people};
+use crate::{names::rules, people, reasons};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Address, ClientId, Digest, Network, SubjectId, governance::Role, screening::ScreeningSubject,
@@ -44,11 +44,12 @@ pub(super) struct ReceivedInquiry {
 }
 
 /// Reads a path such as `/<mailbox>/<transfer or inquiry that the message responds to>`.
-fn read_path(path: &str) -> Option<(SubjectId, &str)> {
+fn read_path(path: &str) -> Option<(SubjectId, Option<&str>)> {
     let path = path.strip_prefix('/')?;
-    let (id, about) = path.split_once('/').unwrap_or((path, ""));
+    let (id, about) = path.split_once('/').map_or((path, None), |(id, about)| (id, Some(about)));
     let mailbox: SubjectId = id.parse().ok()?;
-    (is_mailbox(mailbox) && about.len() <= MAX_ID_BYTES).then_some((mailbox, about))
+    let is_short = about.is_none_or(|about| about.len() <= MAX_ID_BYTES);
+    (is_mailbox(mailbox) && is_short).then_some((mailbox, about))
 }
 
 impl TravelRuleService {
@@ -75,7 +76,7 @@ impl TravelRuleService {
         let is_inquiry = matches!(trp_message, TrpMessage::Inquiry(_));
         let response = if is_inquiry { TrpReply::Version } else { TrpReply::Taken };
         let Some((mailbox, about)) = read_path(path) else { return Ok((response, None)) };
-        let about = if is_inquiry { "" } else { about };
+        let about = about.filter(|_| !is_inquiry);
         let client = self.store.run(move |store| {
             // Nothing would erase a message that arrives after the mailbox was erased.
             let is_open = store.private.has(mailbox, Purpose::TravelRule)?;
@@ -83,8 +84,9 @@ impl TravelRuleService {
         });
         let Some(client) = client.await? else { return Ok((response, None)) };
         let request = request.to_owned();
-        let about = about.to_owned();
-        let transfer = about.parse().ok().map(|id| Task::About(ScreeningSubject::Transfer(id)));
+        let transfer = about.and_then(|about| about.parse().ok());
+        let transfer = transfer.map(|id| Task::About(ScreeningSubject::Transfer(id)));
+        let about = about.map(str::to_owned);
         let _inquiry_guard = if is_inquiry { Some(self.inquiry_lock.lock().await) } else { None };
         if is_inquiry {
             let task = Task::Inquiries(mailbox);
@@ -109,7 +111,7 @@ impl TravelRuleService {
 
     /// Responds to the next inquiry about an address of ours.
     pub(super) async fn inquiries(&self, mailbox: SubjectId) -> Result<Next, StepError> {
-        let messages = self.messages_about(mailbox, String::new()).await?;
+        let messages = self.messages_about(mailbox, None).await?;
         let client = self.store.run(move |store| store.private.client_of(mailbox)).await?;
         let Some((client, (network, address))) = client.zip(about_address(&messages)) else {
             return self.forget_inquiries(mailbox, &messages).await;
@@ -145,10 +147,8 @@ impl TravelRuleService {
         if !is_open {
             return self.forget_inquiries(mailbox, &messages).await;
         }
-        let reason = format!("an institution asks about payments to {address} on {network}");
-        let action =
-            "see the compliance server's page /messages: admit the institution, or respond";
-        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Compliance, action)))
+        let reason = reasons::inquiry_pending(&address, network);
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance)))
     }
 
     /// Forgets that the mailbox has open inquiries, unless a message has arrived that isn't in `earlier_messages`. A
@@ -163,7 +163,7 @@ impl TravelRuleService {
             earlier_messages.iter().map(|(record, _, _)| *record).collect();
         let _inquiry_guard = self.inquiry_lock.lock().await;
         // Counting them isn't enough, because those about a matched deposit are filed under it.
-        let messages = self.messages_about(mailbox, String::new()).await?;
+        let messages = self.messages_about(mailbox, None).await?;
         if messages.iter().any(|(record, _, _)| !records.contains(record)) {
             return Ok(Next::Continue);
         }

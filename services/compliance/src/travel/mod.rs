@@ -23,13 +23,14 @@ pub use ivms101::{Institution, Ivms101Error};
 pub use job::Task;
 pub use store::{Paid, PayeeRequest, Question};
 pub use trp::{Identifiers, VERSION};
-pub use trp_client::{TrpClient, key_of};
+pub use trp_client::{TlsIdentityError, TrpClient, key_of};
 
 use crate::{
     ComplianceStore, CustodyClient, NameIndex,
     custody::RESULT_VALIDITY_S,
     names,
     private::{Dated, GENERAL, Kind, Person, Record, Store, StoreError},
+    reasons,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -98,18 +99,17 @@ pub enum Message {
 }
 
 impl Message {
-    /// The transfer or inquiry that the message is about. Empty if it counts for all payments to the address.
-    fn about(&self) -> String {
+    /// The transfer or inquiry that the message is about. `None` if it counts for all payments to the address.
+    fn about(&self) -> Option<String> {
         match self {
-            Self::Received(Received { about, .. })
-            | Self::Sent { about, .. }
-            | Self::Responded { about, .. } => about.clone(),
-            Self::Matched { inquiry, .. } => inquiry.to_string(),
+            Self::Received(Received { about, .. }) => about.clone(),
+            Self::Sent { about, .. } | Self::Responded { about, .. } => Some(about.clone()),
+            Self::Matched { inquiry, .. } => Some(inquiry.to_string()),
             Self::Payee(_)
             | Self::OwnAddress { .. }
             | Self::Challenge { .. }
             | Self::TestPayment { .. }
-            | Self::Proven(_) => String::new(),
+            | Self::Proven(_) => None,
         }
     }
 }
@@ -122,8 +122,8 @@ pub struct Received {
     pub tls_key: Digest,
     /// The sender's number for it. A second message with the same number has no effect.
     pub request: String,
-    /// The end of the URL: the transfer or inquiry that it responds to.
-    pub about: String,
+    /// The end of the URL: the transfer or inquiry that it responds to. `None` for an inquiry.
+    pub about: Option<String>,
     pub body: Value,
 }
 
@@ -210,13 +210,11 @@ impl TravelRuleService {
         body: &Value,
     ) -> Result<Value, StepError> {
         let Some(Counterparty { name, host, .. }) = self.counterparty(tls_key) else {
-            let reason = "an institution must be reviewed before it gets more messages";
-            return Err(StepError::Failed(reason.to_owned().into()));
+            return Err(StepError::Failed(reasons::counterparty_review_required()));
         };
         let called_host = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
         if called_host != Some(host.to_string().as_str()) {
-            let reason = format!("{name} wants its response at another host than {host}");
-            return Err(StepError::Failed(reason.into()));
+            return Err(StepError::Failed(reasons::callback_host_mismatch(name, host)));
         }
         self.trp_client.send(tls_key, url, request, body).await
     }
@@ -225,9 +223,9 @@ impl TravelRuleService {
     async fn messages_about(
         &self,
         mailbox: SubjectId,
-        about: String,
+        about: Option<String>,
     ) -> Result<Vec<StoredMessage>, StepError> {
-        Ok(self.store.run(move |store| store.messages_about(mailbox, &about)).await?)
+        Ok(self.store.run(move |store| store.messages_about(mailbox, about.as_deref())).await?)
     }
 
     /// Adds a message to a mailbox. Returns the record's commitment.
@@ -257,7 +255,12 @@ impl TravelRuleService {
             (verdict, self.newest(&about, &check))
             && newest.verdict == verdict
         {
-            let reason = format!("{about}: {check} waits for {}", party.described());
+            let reason = match party {
+                Party::Service => reasons::check_awaits_service(check),
+                Party::Counterparty => reasons::check_awaits_counterparty(check),
+                Party::Client => reasons::check_awaits_client(check),
+                Party::Human => reasons::check_awaits_officers(check),
+            };
             return Ok(Next::Wait(StateReason::new(reason)));
         }
         let until = self.now().plus_seconds(RESULT_VALIDITY_S);
@@ -291,7 +294,8 @@ impl TravelRuleService {
 /// The topic of messages about a transfer, a deposit or an inquiry, so that a lookup needn't read
 /// every message
 /// about an address. An inquiry and what belongs to it are general until its deposit arrives.
-fn topic(private_store: &Store, about: &str) -> Result<Uuid, StoreError> {
+fn topic(private_store: &Store, about: Option<&str>) -> Result<Uuid, StoreError> {
+    let Some(about) = about else { return Ok(GENERAL) };
     if let Ok(id) = about.parse() {
         return Ok(id);
     }
@@ -306,7 +310,7 @@ impl ComplianceStore {
     fn messages_about(
         &self,
         mailbox: SubjectId,
-        about: &str,
+        about: Option<&str>,
     ) -> Result<Vec<StoredMessage>, StoreError> {
         let mut messages: Vec<StoredMessage> = Vec::new();
         for topic in BTreeSet::from([GENERAL, topic(&self.private, about)?]) {
@@ -329,7 +333,12 @@ impl ComplianceStore {
     ) -> Result<Digest, StoreError> {
         let now = clock::now();
         let record = Record::json(mailbox, Purpose::TravelRule, Kind::Message, now, message)?;
-        self.private.add_about(topic(&self.private, &message.about())?, client, &record, now)
+        self.private.add_about(
+            topic(&self.private, message.about().as_deref())?,
+            client,
+            &record,
+            now,
+        )
     }
 }
 

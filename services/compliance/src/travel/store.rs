@@ -119,7 +119,7 @@ impl ComplianceStore {
 
     /// The legal name of the owner of an address that a client pays, if it was declared.
     pub(crate) fn payee_name(&self, paid: Paid<'_>) -> Result<Option<String>, StoreError> {
-        let messages = self.messages_about(self.mailbox(paid), "")?;
+        let messages = self.messages_about(self.mailbox(paid), None)?;
         Ok(payee(&messages).and_then(|(_, named)| named.person.names.first().cloned()))
     }
 
@@ -137,7 +137,7 @@ impl ComplianceStore {
 
     /// Takes the signature of a client over the newest text. The running server has it recorded within a minute.
     pub fn prove(&self, paid: Paid<'_>, signature: &str) -> Result<Digest, StoreError> {
-        let earlier_messages = self.messages_about(self.mailbox(paid), "")?;
+        let earlier_messages = self.messages_about(self.mailbox(paid), None)?;
         let newest = earlier_messages.iter().rev().find_map(|(_, at, message)| {
             let Message::Challenge { nonce } = message else { return None };
             Some((*at, *nonce))
@@ -200,7 +200,7 @@ impl ComplianceStore {
         host: &str,
     ) -> Result<TravelAddress, StoreError> {
         let mailbox = self.ids.payers(network, address);
-        if about_address(&self.messages_about(mailbox, "")?).is_none() {
+        if about_address(&self.messages_about(mailbox, None)?).is_none() {
             let message = Message::OwnAddress { network, address: address.clone() };
             self.add_message(client, mailbox, &message)?;
         }
@@ -212,7 +212,7 @@ impl ComplianceStore {
         let mut questions = Vec::new();
         for task in self.tray(TASKS).items()? {
             let Task::Inquiries(mailbox) = task else { continue };
-            let messages = self.messages_about(mailbox, "")?;
+            let messages = self.messages_about(mailbox, None)?;
             questions.extend(open_questions(mailbox, &messages, log));
         }
         Ok(questions)
@@ -226,7 +226,7 @@ impl ComplianceStore {
         approve: bool,
         reason: &str,
     ) -> Result<Digest, StoreError> {
-        let messages = self.messages_about(mailbox, about)?;
+        let messages = self.messages_about(mailbox, Some(about))?;
         if human_response(&messages, about).is_some() {
             return refuse("this got a response already");
         }
@@ -254,7 +254,7 @@ impl ComplianceStore {
             return Ok(None);
         }
         let about = transfer.to_string();
-        let messages = self.messages_about(mailbox, &about)?;
+        let messages = self.messages_about(mailbox, Some(&about))?;
         let Some((_, Payee { person, holder: Holder::Contact(_), .. })) = payee(&messages) else {
             return Ok(None);
         };

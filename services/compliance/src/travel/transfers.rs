@@ -14,10 +14,11 @@ use crate::{
     payment::Payment,
     people,
     private::{Disclosure, Kind, Person, Record},
+    reasons,
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, State, SubjectId, Timestamp, TransferId,
+    ClientId, Digest, Reason, State, SubjectId, Timestamp, TransferId,
     counterparties::Counterparty,
     governance::Role,
     policy::Label,
@@ -39,7 +40,7 @@ pub(super) fn messages_from<'a>(
 ) -> impl Iterator<Item = (Digest, TrpMessage)> + 'a {
     messages.iter().filter_map(move |(record, _, message)| {
         let Message::Received(received) = message else { return None };
-        if received.tls_key != tls_key || received.about != about {
+        if received.tls_key != tls_key || received.about.as_deref() != Some(about) {
             return None;
         }
         Some((*record, TrpMessage::read(&received.body)?))
@@ -107,7 +108,7 @@ impl TravelRuleService {
         };
         let is_held = self.custody.read(|state| is_held(state, id)) == Some(true);
         let mailbox = self.store.ids.payee(payment.client, payment.network, &payment.address);
-        let messages = self.messages_about(mailbox, id.to_string()).await?;
+        let messages = self.messages_about(mailbox, Some(id.to_string())).await?;
         let transfer = CheckedTransfer { id, payment, decimals, mailbox, messages };
         let mut next = Next::Done;
         for check in checks {
@@ -318,13 +319,12 @@ impl TravelRuleService {
         let client = payment.client;
         let (known_as, _) =
             self.store.run(move |store| people(&store.private, client.into())).await?;
-        let incomplete = |reason: String| {
-            let action = "complete the data of the client or of the payee: `strongroom-compliance \
-                          data add`, `strongroom-compliance travel payee`";
-            Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Compliance, action)))
+        let incomplete = |cause: Reason| {
+            let reason = reasons::travel_data_incomplete(cause);
+            Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance)))
         };
         let Some(person) = known_as.into_iter().next() else {
-            return incomplete(format!("the identity of client {client} isn't stored"));
+            return incomplete(reasons::client_identity_missing(client));
         };
         let originator = PaymentParty { person, client: Some(client.into()), account: None };
         let account = Some(payment.address.to_string());
@@ -333,15 +333,14 @@ impl TravelRuleService {
         let identities = match ivms101::write(&originator, &beneficiary, sender, counterparty.form)
         {
             Ok(identities) => identities,
-            Err(broken) => return incomplete(broken.to_string()),
+            // The error names the violated constraint, but never quotes the data.
+            Err(error) => {
+                return incomplete(reasons::identity_data_invalid().with_diagnostic(error));
+            }
         };
         let Some(asset) = asset_json(payment.asset, &self.identifiers) else {
-            let reason = format!("{} has no identifier for counterparty VASPs", payment.asset);
-            let action =
-                "name its digital token identifier in the compliance server's configuration";
-            return Ok(Next::Wait(
-                StateReason::new(reason).alert_with(Role::Administrator, action),
-            ));
+            let reason = reasons::token_identifier_missing(payment.asset);
+            return Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)));
         };
         let body = TrpMessage::Inquiry(Inquiry {
             asset,
@@ -362,7 +361,7 @@ impl TravelRuleService {
         if TrpMessage::read(&response).is_some() {
             let tls_key = counterparty.tls_key;
             let request = about.clone();
-            let received = Received { tls_key, request, about, body: response };
+            let received = Received { tls_key, request, about: Some(about), body: response };
             self.note(client, mailbox, Message::Received(received)).await?;
         }
         Ok(Next::Continue)
@@ -415,9 +414,8 @@ impl TravelRuleService {
         );
         Ok(match next.await? {
             Next::Wait(wait) if late.is_none() => {
-                let action =
-                    format!("send the link that `strongroom-compliance travel link {id}` prints");
-                Next::Wait(wait.alert_with(Role::Compliance, action))
+                let reason = reasons::awaiting_counterparty_contact(id);
+                Next::Wait(StateReason { reason, ..wait }.alert(Role::Compliance))
             }
             next @ (Next::Wait(_) | Next::Continue | Next::Done) => next,
         })
@@ -431,7 +429,7 @@ impl TravelRuleService {
         let Some(mailbox) = mailbox else { return Ok(Next::Done) };
         let (transfer, has_ended) =
             self.custody.read(|state| (state.transfers.get(&id).cloned(), state.has_ended(id)));
-        let messages = self.messages_about(mailbox, about.clone()).await?;
+        let messages = self.messages_about(mailbox, Some(about.clone())).await?;
         let trp_message = match (transfer.as_ref().and_then(transaction), &transfer) {
             (Some(paid), _) => TrpMessage::Paid(paid.to_string()),
             // The institution was told before, unless this server was down for days.
@@ -443,7 +441,9 @@ impl TravelRuleService {
             }
             // The transfer ended more than a week ago, so the log's state no longer has it.
             (None, None) if has_ended => return self.finish(task).await,
-            (None, _) => return Ok(Next::Wait(StateReason::new(format!("the payment of {id}")))),
+            (None, _) => {
+                return Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_broadcast(id))));
+            }
         };
         let is_told =
             sent_messages(&messages, &about).any(|(_, sent_message)| sent_message == trp_message);
@@ -462,7 +462,7 @@ impl TravelRuleService {
         if matches!(transfer, Some(Transfer::Confirmed(_) | Transfer::Closed(_))) {
             return self.finish(task).await;
         }
-        Ok(Next::Wait(StateReason::new(format!("more blocks after the payment of {id}"))))
+        Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_confirmation(id))))
     }
 
     /// Returns the TLS key of the institution that agreed to a transfer, and the URL where it wants to know what becomes
@@ -478,7 +478,8 @@ impl TravelRuleService {
             let (_, payee) = payee(messages.get(..index)?)?;
             let Holder::Institution(address) = payee.holder else { return None };
             let (_, Counterparty { tls_key, .. }) = self.institution_at(&address, *at)?;
-            (received.about == about && received.tls_key == tls_key).then_some((tls_key, callback))
+            (received.about.as_deref() == Some(about) && received.tls_key == tls_key)
+                .then_some((tls_key, callback))
         })
     }
 

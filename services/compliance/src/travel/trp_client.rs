@@ -2,14 +2,18 @@
 //! have compared it.
 
 use super::trp::VERSION;
+use crate::reasons;
 use reqwest::StatusCode;
 use rustls::{
     ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+    pki_types::{
+        CertificateDer, PrivateKeyDer,
+        pem::{self, PemObject as _},
+    },
     server::ParsedCertificate,
 };
 use serde_json::Value;
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 use strongroom_domain::Digest;
 use strongroom_http::read_body;
 use strongroom_secrets::Secret;
@@ -26,6 +30,15 @@ pub struct TrpClient {
     key: PrivateKeyDer<'static>,
 }
 
+/// Why this institution's TLS certificate or private key could not be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsIdentityError {
+    #[error("the certificate is not valid PEM: {0}")]
+    Certificate(pem::Error),
+    #[error("the certificate's private key is not valid PEM: {0}")]
+    Key(pem::Error),
+}
+
 /// SHA-256 of the public key in a certificate (`SubjectPublicKeyInfo`).
 pub fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
@@ -34,12 +47,12 @@ pub fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
 
 impl TrpClient {
     /// Reads a certificate and its key in PEM.
-    pub fn new(certificate: &[u8], key: &Secret) -> Result<Self, String> {
+    pub fn new(certificate: &[u8], key: &Secret) -> Result<Self, TlsIdentityError> {
         let certificate = CertificateDer::from_pem_slice(certificate);
         let key = PrivateKeyDer::from_pem_slice(key.expose());
         Ok(Self {
-            certificate: certificate.map_err(|error| format!("the certificate: {error}"))?,
-            key: key.map_err(|error| format!("the certificate's key: {error}"))?,
+            certificate: certificate.map_err(TlsIdentityError::Certificate)?,
+            key: key.map_err(TlsIdentityError::Key)?,
         })
     }
 
@@ -65,7 +78,9 @@ impl TrpClient {
         request: &str,
         body: &Value,
     ) -> Result<Value, StepError> {
-        let unavailable = |error: &dyn ToString| StepError::Unavailable(error.to_string().into());
+        let unavailable = |error: &dyn Display| {
+            StepError::Unavailable(reasons::counterparty_request_failed().with_diagnostic(error))
+        };
         let accept = Arc::new(move |certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate) == Some(tls_key)
         });
@@ -81,17 +96,18 @@ impl TrpClient {
         let status = response.status();
         let bytes =
             read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| unavailable(&error))?;
-        let bytes =
-            bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned().into()))?;
+        let bytes = bytes.ok_or_else(|| {
+            StepError::Failed(reasons::counterparty_response_too_large(MAX_RESPONSE_BYTES))
+        })?;
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
-        let reason = format!("the counterparty VASP responds with {status}");
+        let reason = reasons::counterparty_http_error(status.as_u16());
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
-            StepError::Unavailable(reason.into())
+            StepError::Unavailable(reason)
         } else {
-            StepError::Failed(reason.into())
+            StepError::Failed(reason)
         })
     }
 }

@@ -331,7 +331,7 @@ async fn an_institution_gets_messages_at_its_own_host_only() {
     vasp.work().await;
     vasp.carry_out().await;
     let reason = vasp.fails(Task::Tell(transfer(1))).await;
-    assert!(reason.contains("another host"), "{reason}");
+    assert_eq!(reason.code(), "callback_host_mismatch");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -37,7 +37,7 @@ use strongroom_compliance::{
     travel::{Holder, Institution, Payee, Task, TravelRuleService, TrpClient},
 };
 use strongroom_domain::{
-    Address, ClientId, Command, DepositId, Digest, Event, UserId,
+    Address, ClientId, Command, DepositId, Digest, Event, Reason, UserId,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
@@ -382,9 +382,12 @@ impl VaspServers {
     }
 
     /// Why the next step of a task fails.
-    pub(crate) async fn fails(&self, task: Task) -> String {
+    pub(crate) async fn fails(&self, task: Task) -> Reason {
         self.catch_up().await;
-        self.job.step(&task, &mut ()).await.unwrap_err().to_string()
+        match self.job.step(&task, &mut ()).await.unwrap_err() {
+            StepError::Unavailable(reason) | StepError::Failed(reason) => reason,
+            StepError::Corrupt(error) => panic!("{error}"),
+        }
     }
 
     /// Lets compliance officers decide about every payment, as a sample.

@@ -35,6 +35,7 @@ mod jobs;
 pub mod log_backend;
 mod monitor;
 mod prices;
+pub mod reasons;
 pub mod recovery;
 mod replicas;
 mod snapshots;

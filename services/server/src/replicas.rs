@@ -6,6 +6,8 @@ use strongroom_commands::{
 };
 use strongroom_domain::governance::Role;
 
+use crate::reasons;
+
 /// The job. It runs only if the log's location has several hosts.
 pub(super) struct Replicas(pub(super) Bus);
 
@@ -24,8 +26,8 @@ impl Job for Replicas {
         if !log.commits_without_replica().await? {
             return Ok(Next::Done);
         }
-        let reason = "the database's synchronous_standby_names is empty, so a failover can lose confirmed requests";
-        let action = "name the replicas there; with Patroni, set synchronous_mode and synchronous_mode_strict";
-        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
+        Ok(Next::Wait(
+            StateReason::new(reasons::no_synchronous_replica()).alert(Role::Administrator),
+        ))
     }
 }

@@ -4,13 +4,22 @@ use std::{io, path::PathBuf, sync::Arc};
 
 use strongroom_commands::{Bus, bus::Snapshot};
 use strongroom_secrets::{Sealer, SnapshotError};
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinError, spawn_blocking};
 
 /// Says what the encrypted file is for, so that no other one is read as a snapshot.
 const CONTEXT: &str = "server/state";
 /// A new snapshot is written once this many entries are not in the last one. Reading fewer takes only seconds, so it
 /// isn't worth a snapshot.
 const MIN_NEW_ENTRIES: u64 = 100_000;
+
+/// Why a snapshot could not be read or written. The server continues without one.
+#[derive(Debug, thiserror::Error)]
+enum SnapshotTaskError {
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    Panicked(#[from] JoinError),
+}
 
 #[derive(Clone)]
 pub(super) struct Snapshots {
@@ -26,13 +35,13 @@ impl Snapshots {
     /// `None` if there is no snapshot that this build of this server wrote.
     pub(super) async fn read(&self) -> Option<Snapshot> {
         let Self { path, sealer } = self.clone();
-        let read = spawn_blocking(move || {
+        let read = run_blocking(move || {
             sealer.read_snapshot(&path, CONTEXT, |content| {
                 serde_json::from_reader(content).map_err(io::Error::from)
             })
         });
-        error_as_text(read.await).unwrap_or_else(|reason| {
-            tracing::warn!(reason, "ignored the snapshot: reading the whole log");
+        read.await.unwrap_or_else(|reason| {
+            tracing::warn!(%reason, "ignored the snapshot: reading the whole log");
             None
         })
     }
@@ -43,21 +52,21 @@ impl Snapshots {
         if bus.applied() >= MIN_NEW_ENTRIES
             && let Err(reason) = self.write(bus.clone()).await
         {
-            tracing::warn!(reason, "no snapshot, so the next start takes longer");
+            tracing::warn!(%reason, "no snapshot, so the next start takes longer");
         }
     }
 
-    async fn write(&self, bus: Bus) -> Result<(), String> {
+    async fn write(&self, bus: Bus) -> Result<(), SnapshotTaskError> {
         let Self { path, sealer } = self.clone();
         let write = move || sealer.write_snapshot(&path, CONTEXT, |out| bus.write_snapshot(out));
-        error_as_text(spawn_blocking(write).await)
+        run_blocking(write).await
     }
 }
 
-fn error_as_text<T>(
-    result: Result<Result<T, SnapshotError>, tokio::task::JoinError>,
-) -> Result<T, String> {
-    result.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
+) -> Result<T, SnapshotTaskError> {
+    Ok(spawn_blocking(work).await??)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use strongroom_api::{application::transfer_streams, config::TracesConfig};
 use strongroom_commands::{
     Bus, recorded,
     signers::{Signers, TimedRequest},
-    worker::{Job, Next, StateReason, StepError, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup, reasons::awaiting_new_entries},
 };
 use strongroom_domain::{
     Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget,
@@ -27,7 +27,7 @@ use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS
 use strongroom_store::{PAGE_LIMIT, Position};
 use tokio::time::Instant;
 
-use crate::{ServeError, http_client};
+use crate::{ServeError, http_client, reasons};
 
 /// The time limit for the projections to contain a transfer's end.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -95,7 +95,7 @@ impl Job for Traces {
         let from = Position::new(next).unwrap_or(Position::FIRST);
         let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
-            return Ok(Next::Wait(StateReason::new("new entries")));
+            return Ok(Next::Wait(StateReason::new(awaiting_new_entries())));
         };
         let mut ends = Vec::new();
         for record in &page {
@@ -187,9 +187,7 @@ impl Traces {
                 tracing::warn!(%status, "the receiver refused traces, so they are dropped");
                 Ok(())
             }
-            status => {
-                Err(StepError::Unavailable(format!("the receiver responded with {status}").into()))
-            }
+            status => Err(StepError::Unavailable(reasons::trace_export_rejected(status.as_u16()))),
         }
     }
 }

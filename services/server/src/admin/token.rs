@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
@@ -26,6 +26,7 @@ use crate::admin::{
     config_file::OutputFile,
     log::{each_row, server_state},
 };
+use crate::reasons;
 
 /// How long an API token works, unless its issuer chooses otherwise.
 pub(crate) const DEFAULT_LIFETIME_DAYS: u16 = 365;
@@ -77,10 +78,8 @@ pub(crate) struct TokenIssue {
     out: PathBuf,
 }
 
-fn parse_role(text: &str) -> Result<Role, String> {
-    role_of(text).ok_or_else(|| {
-        "expected a role of the governance configuration, such as initiator, approver or auditor".to_owned()
-    })
+fn parse_role(text: &str) -> Result<Role> {
+    role_of(text).context("expected a role, such as initiator, approver or auditor")
 }
 
 impl TokenCommand {
@@ -135,16 +134,9 @@ impl TokenIssue {
         if governance_roles.is_some_and(|governance_roles| roles.is_subset(governance_roles)) {
             return Ok(());
         }
-        let names = |roles: &BTreeSet<Role>| {
-            roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(", ")
-        };
         let reason = match governance_roles {
-            Some(governance_roles) => format!(
-                "the governance configuration gives {user} the roles {}, so a token can't have the roles {}",
-                names(governance_roles),
-                names(roles)
-            ),
-            None => format!("the governance configuration has no user or service account {user}"),
+            Some(held) => reasons::api_token_roles_exceed_owner(user, roles, held),
+            None => reasons::api_token_owner_unknown(user),
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
@@ -158,7 +150,12 @@ pub(crate) fn read_governance(config: &Config) -> Result<Governance> {
         for (_, event) in &entry.events {
             let Event::Governance(event) = event else { continue };
             let evolved = governance.evolve(event, entry.time);
-            evolved.map_err(|error| Refusal::new(ErrorCode::GovernanceState, error.to_string()))?;
+            evolved.map_err(|error| {
+                Refusal::new(
+                    ErrorCode::GovernanceState,
+                    reasons::governance_replay_failed().with_diagnostic(error),
+                )
+            })?;
         }
         Ok(())
     })?;

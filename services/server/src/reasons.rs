@@ -1,0 +1,20 @@
+//! The reasons of the server's own commands and jobs. None of them is stored in the log.
+
+use std::collections::BTreeSet;
+
+use strongroom_domain::{UserId, governance::Role};
+
+strongroom_domain::define_reasons! {
+    api_token_owner_unknown(user: UserId) =
+        "the governance configuration has no user or service account {user}";
+    api_token_roles_exceed_owner(user: UserId, requested: &BTreeSet<Role>, held: &BTreeSet<Role>) =
+        "an API token for {user} can't have the roles {requested}, because its owner only has \
+         {held}";
+    governance_replay_failed() = "the governance configuration could not be rebuilt from the log";
+    no_synchronous_replica() =
+        "PostgreSQL's synchronous_standby_names is empty, so a failover can lose acknowledged \
+         requests",
+        next "List the replicas in that setting. With Patroni, enable synchronous_mode and \
+              synchronous_mode_strict";
+    trace_export_rejected(status: u16) = "the trace collector returned HTTP {status}";
+}

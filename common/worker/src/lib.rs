@@ -756,16 +756,30 @@ impl Shared {
         });
         let same = before.filter(|before| waiting.continues(before));
         let (code, renderer) = (reason.code(), ReasonRenderer::default());
-        if waiting.alert.is_some() && same.is_none() {
-            let (reason, action) = (renderer.summary(reason), renderer.next_step(reason));
-            tracing::error!(job, item, code, reason, action, "ALERT");
-        } else if is_new && waiting.is_error {
+        let new_alert = (waiting.alert.is_some() && same.is_none()).then(|| reason.clone());
+        let is_new = is_new && new_alert.is_none();
+        if is_new && waiting.is_error {
             tracing::warn!(job, item, code, reason = renderer.message(reason), "a step failed");
         } else if is_new {
             tracing::debug!(job, item, code, reason = renderer.message(reason), "waiting");
         }
         waiting.since = same.map_or(waiting.since, |before| before.since);
-        waits.insert((job, item), waiting);
+        waits.insert((job, item.clone()), waiting);
+        // Rendering reads the log's state, whose readers may in turn take this lock.
+        drop(waits);
+        if let Some(reason) = new_alert {
+            self.log_alert(job, &item, &reason);
+        }
+    }
+
+    /// Uses names and token decimals, because an observer's operator reads findings only here.
+    fn log_alert(&self, job: &str, item: &str, reason: &Reason) {
+        let (mut summary, mut action) = (None, None);
+        self.log.with_renderer(&mut |renderer| {
+            summary = Some(renderer.summary(reason));
+            action = renderer.next_step(reason);
+        });
+        tracing::error!(job, item, code = reason.code(), reason = summary, action, "ALERT");
     }
 
     fn count_step(&self, job: &'static str, result: &Result<Next, StepError>) {

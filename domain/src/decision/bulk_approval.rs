@@ -14,6 +14,7 @@ use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
     approval_message::{self, ListedProposal, SignedVote, VerifiedVote},
     proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
+    reasons,
 };
 use std::collections::BTreeSet;
 
@@ -29,10 +30,8 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     if !matches!(opened.subject, Subject::Transfer(_))
         && !matches!(&opened.subject, Subject::BookTransfer(book_transfer) if is_short(book_transfer))
     {
-        return ErrorCode::ProposalKind.refuse(format!(
-            "only transfers, and book transfers of up to {} accounts, can be approved in bulk: vote on it alone",
-            BookTransfer::MAX_LISTED
-        ));
+        return ErrorCode::ProposalKind
+            .refuse(reasons::bulk_approval_kind_unsupported(BookTransfer::MAX_LISTED));
     }
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
@@ -61,19 +60,18 @@ pub fn bulk_approval_message(
 ) -> Result<String, Refusal> {
     if !(1..=MAX_BULK_APPROVALS).contains(&proposals.len()) {
         let count = proposals.len();
-        let reason = format!("the list has {count} proposals: name 1 to {MAX_BULK_APPROVALS}");
-        return ErrorCode::CountLimit.refuse(reason);
+        return ErrorCode::CountLimit
+            .refuse(reasons::bulk_approval_size_out_of_range(count, MAX_BULK_APPROVALS));
     }
     let mut seen = BTreeSet::new();
     let mut list = Vec::new();
     for &id in proposals {
         // All approvals are decided against the same state, so a duplicate would be counted twice.
         if !seen.insert(id) {
-            return ErrorCode::AlreadyVoted.refuse(format!("the list names proposal {id} twice"));
+            return ErrorCode::AlreadyVoted.refuse(reasons::bulk_approval_duplicate(id));
         }
         list.push(listed(state, id).map_err(|Refusal { code, reason }| {
-            let advice = "Nothing is approved: sign the list again without it";
-            Refusal::new(code, format!("proposal {id}: {reason}. {advice}"))
+            Refusal::new(code, reasons::bulk_approval_blocked(id, reason))
         })?);
     }
     Ok(approval_message::bulk_approval(state, &list, approver))
@@ -133,7 +131,7 @@ pub fn explain_skipped(state: &State, id: ProposalId, user: UserId, now: Timesta
             .check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })
     };
     check().err().unwrap_or_else(|| {
-        let reason = "it didn't fit the balances before the list, but does now: approve it again";
+        let reason = reasons::bulk_approval_balances_changed();
         Refusal::new(ErrorCode::BookTransferInvalid, reason)
     })
 }

@@ -19,7 +19,7 @@ use crate::{
 fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal> {
     let votes = state.proposal(id).votes_unless_closed()?;
     let Subject::PolicyChange(policy) = &votes.opened.subject else {
-        return ErrorCode::ProposalKind.refuse("the proposal isn't about a policy");
+        return ErrorCode::ProposalKind.refuse(reasons::proposal_not_policy_change());
     };
     Ok((votes, policy))
 }
@@ -31,15 +31,14 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let (votes, policy) = policy_of(state, id)?;
     let Some(approved_at) = votes.approved_at else {
-        return ErrorCode::PolicyDelay.refuse("too few have approved it");
+        return ErrorCode::PolicyDelay.refuse(reasons::policy_change_not_approved());
     };
     let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
     if is_void(state, state.proposal(id)) {
         return void(state, id, &reasons::approvers_no_longer_eligible());
     }
     if now < in_force_at {
-        return ErrorCode::PolicyDelay
-            .refuse(format!("any officer can veto it until {in_force_at}"));
+        return ErrorCode::PolicyDelay.refuse(reasons::policy_change_time_locked(in_force_at));
     }
     if policy.version <= state.governance.in_force()?.policy.version {
         return void(state, id, &reasons::superseded_by_newer_policy());

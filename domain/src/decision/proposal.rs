@@ -70,20 +70,18 @@ fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Resu
     }
     let ids = (initiator, ProposalId(Uuid::nil()))..=(initiator, ProposalId(Uuid::max()));
     let open_proposals = state.open_proposals.range(ids);
-    let refuse = |most: usize, what: &str| {
-        let reason = format!("{initiator} has {most} open proposals{what}: cancel some first");
-        ErrorCode::CountLimit.refuse(reason)
-    };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
     let is_open_policy = |(_, id): &&(UserId, ProposalId)| {
         let votes = state.proposal(*id).votes();
         votes.is_some_and(|votes| is_policy(&votes.opened.subject))
     };
     if open_proposals.clone().count() >= MAX_OPEN_PROPOSALS {
-        return refuse(MAX_OPEN_PROPOSALS, "");
+        return ErrorCode::CountLimit
+            .refuse(reasons::open_proposal_limit_reached(initiator, MAX_OPEN_PROPOSALS));
     }
     if is_policy(subject) && open_proposals.filter(is_open_policy).count() >= MAX_OPEN_POLICIES {
-        return refuse(MAX_OPEN_POLICIES, " for a new policy");
+        return ErrorCode::CountLimit
+            .refuse(reasons::open_policy_proposal_limit_reached(initiator, MAX_OPEN_POLICIES));
     }
     Ok(())
 }
@@ -99,8 +97,7 @@ pub(super) fn propose(
     now: Timestamp,
 ) -> DecisionResult {
     if matches!(subject, Subject::Transfer(_) | Subject::KeyCeremony(_) | Subject::ChangeKey(_)) {
-        let reason = "transfers, keys and changes of keys have requests of their own";
-        return ErrorCode::ProposalKind.refuse(reason);
+        return ErrorCode::ProposalKind.refuse(reasons::proposal_kind_has_own_request());
     }
     let NewProposal { id, initiator, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
@@ -118,7 +115,7 @@ pub(super) fn vote(
     let votes = state.proposal(id).votes_unless_closed()?;
     // Checked before the signature, so that an initiator gets this refusal whichever key they used.
     if signed.approver == votes.opened.initiator {
-        return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
+        return ErrorCode::MakerChecker.refuse(reasons::initiator_cannot_vote());
     }
     let governance = state.governance.in_force()?;
     check_auto_approver(governance, &votes.opened.subject, signed.approver)?;
@@ -246,10 +243,7 @@ fn check_auto_approver(
     {
         return Ok(());
     }
-    let reason = format!(
-        "{user} is an auto-approver, and auto-approvers decide only about transfers and book transfers"
-    );
-    ErrorCode::ApproverNotInGroup.refuse(reason)
+    ErrorCode::ApproverNotInGroup.refuse(reasons::auto_approver_not_eligible(user))
 }
 
 /// Refuses votes on a policy change whose base version, against which approvers compared it, is no
@@ -258,10 +252,8 @@ fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), R
     let version = governance.policy.version;
     let compared_version = opened.policy_version;
     if matches!(opened.subject, Subject::PolicyChange(_)) && version != compared_version {
-        let reason = format!(
-            "it would follow version {compared_version}, and version {version} is in force"
-        );
-        return ErrorCode::PolicyInvalid.refuse(reason);
+        return ErrorCode::PolicyInvalid
+            .refuse(reasons::policy_proposal_outdated(compared_version, version));
     }
     Ok(())
 }
@@ -273,11 +265,10 @@ fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), R
 ///
 /// [`ErrorCode::ProposalNotOpen`] if the proposal is unknown or closed.
 pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> {
-    let opened_at = state
-        .opened_at
-        .get(&id)
-        .copied()
-        .ok_or_else(|| Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open"))?;
+    let opened_at =
+        state.opened_at.get(&id).copied().ok_or_else(|| {
+            Refusal::new(ErrorCode::ProposalNotOpen, reasons::proposal_not_open(id))
+        })?;
     Ok(ProposalContext { log: state.governance.in_force()?.log, proposal: id, opened_at })
 }
 

@@ -165,10 +165,9 @@ impl Proposal {
     /// Returns the refusal for a command that the current state doesn't allow.
     pub(crate) fn not_open<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
-            let reason = "there is no such proposal, or it was closed more than a week ago";
-            return ErrorCode::ProposalNotOpen.refuse(reason);
+            return ErrorCode::ProposalNotOpen.refuse(reasons::proposal_not_found());
         }
-        ErrorCode::ProposalNotOpen.refuse(format!("the proposal is {}", self.name()))
+        ErrorCode::ProposalNotOpen.refuse(reasons::proposal_wrong_state(self.name()))
     }
 }
 
@@ -229,20 +228,19 @@ impl Votes {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         if now >= self.opened.expires_at {
-            let reason = format!("it expired at {}", self.opened.expires_at);
-            return ErrorCode::ProposalExpiry.refuse(reason);
+            return ErrorCode::ProposalExpiry
+                .refuse(reasons::proposal_voting_ended(self.opened.expires_at));
         }
         if approver == self.opened.initiator {
-            return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
+            return ErrorCode::MakerChecker.refuse(reasons::initiator_cannot_vote());
         }
         if !self.opened.quorums.users().contains(&approver) {
-            let reason = format!("{approver} is not in the group that decides this");
-            return ErrorCode::ApproverNotInGroup.refuse(reason);
+            return ErrorCode::ApproverNotInGroup.refuse(reasons::approver_not_eligible(approver));
         }
         let voted =
             self.approvals.contains_key(&approver) || self.rejections.contains_key(&approver);
         if voted && !has_lapsed {
-            return ErrorCode::AlreadyVoted.refuse(format!("{approver} has voted already"));
+            return ErrorCode::AlreadyVoted.refuse(reasons::approver_already_voted(approver));
         }
         Ok(())
     }
@@ -288,17 +286,14 @@ pub(crate) fn check_expiry(
     if expires_at > now && expires_at <= latest {
         return Ok(());
     }
-    let reason = format!("it must expire after {now}, and at {latest} at the latest");
-    ErrorCode::ProposalExpiry.refuse(reason)
+    ErrorCode::ProposalExpiry.refuse(reasons::proposal_expiry_out_of_range(now, latest))
 }
 
 fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalEvent>, Refusal> {
     opened.quorums.check()?;
     check_expiry(opened.expires_at, now, lifetime_s)?;
     if !opened.quorums.reachable_without(&[opened.initiator].into()) {
-        let reason =
-            "without its initiator the group can't reach the quorum: somebody else must ask";
-        return ErrorCode::MakerChecker.refuse(reason);
+        return ErrorCode::MakerChecker.refuse(reasons::quorum_depends_on_initiator());
     }
     Ok(vec![opened.into()])
 }
@@ -313,31 +308,28 @@ impl Aggregate for Proposal {
             (Self::Unknown, Command::Open { opened, now, lifetime_s }) => {
                 open(opened, now, lifetime_s)
             }
-            (_, Command::Open { .. }) => {
-                ErrorCode::IdTaken.refuse("there is a proposal with this id already")
-            }
+            (_, Command::Open { .. }) => ErrorCode::IdTaken.refuse(reasons::proposal_id_taken()),
             (Self::Open(votes), Command::Vote { vote, approvers, now }) => {
                 votes.vote(vote, &approvers, now)
             }
             (Self::Open(votes), Command::Cancel { user }) if user != votes.opened.initiator => {
-                ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a proposal")
+                ErrorCode::NotTheInitiator.refuse(reasons::proposal_cancel_requires_initiator())
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Canceled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
                 Ok(vec![Voided { reason: reasons::approvers_no_longer_eligible() }.into()])
             }
             (Self::Open(votes), Command::Expire { now, .. }) if now < votes.opened.expires_at => {
-                let reason = format!("it is open until {}", votes.opened.expires_at);
-                ErrorCode::ProposalExpiry.refuse(reason)
+                ErrorCode::ProposalExpiry
+                    .refuse(reasons::proposal_not_expired(votes.opened.expires_at))
             }
             // An approved proposal expires too, at `expires_at` plus its time lock. Signers refuse
             // it from then on.
             (Self::QuorumReached(votes), Command::Expire { now, .. })
                 if now < votes.opened.approval_ends_at() =>
             {
-                let reason =
-                    format!("its approval counts until {}", votes.opened.approval_ends_at());
-                ErrorCode::ProposalExpiry.refuse(reason)
+                ErrorCode::ProposalExpiry
+                    .refuse(reasons::approval_not_expired(votes.opened.approval_ends_at()))
             }
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {
                 Ok(vec![Expired {}.into()])

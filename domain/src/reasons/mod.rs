@@ -20,6 +20,7 @@ macro_rules! catalog {
 catalog! {
     account,
     approval_key,
+    book_transfers,
     compliance_record,
     contract_call,
     freeze,
@@ -40,5 +41,6 @@ catalog! {
     signer_status,
     transaction_check,
     transfer,
+    voting,
     wallet,
 }

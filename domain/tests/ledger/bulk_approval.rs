@@ -19,6 +19,7 @@ use strongroom_domain::{
     bulk_approval_message, explain_skipped,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
+    reasons,
 };
 
 /// The initial balance of the first client's account.
@@ -214,7 +215,8 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
     ledger.execute(Command::CancelProposal { proposal: proposals[1], user: INITIATOR }).unwrap();
     let refusal = ledger.execute(command).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::ProposalNotOpen);
-    assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");
+    let canceled = reasons::proposal_wrong_state("canceled");
+    assert_eq!(refusal.reason, reasons::bulk_approval_blocked(proposals[1], canceled));
     assert_eq!(approve(&mut ledger, &proposals[..1], ANN), proposals[..1]);
 }
 

@@ -6,7 +6,7 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, AssetAmounts, Date, Timestamp, UserId,
+    AccountId, Amount, AssetAmounts, Date, Reason, Timestamp, UserId,
     account::{ActiveAccount, Cause, Command},
     cancellation,
     decision::{clients, own_node},
@@ -30,13 +30,15 @@ pub struct BookTransfer {
     pub to: BTreeMap<AccountId, Amount>,
 }
 
-fn invalid<T>(reason: String) -> Result<T, Refusal> {
+fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::BookTransferInvalid.refuse(reason)
 }
 
 /// Returns a function that prefixes a refusal with the account that caused it.
 fn for_account(account: AccountId) -> impl Fn(Refusal) -> Refusal {
-    move |Refusal { code, reason }| Refusal::new(code, format!("account {account}: {reason}"))
+    move |Refusal { code, reason }| {
+        Refusal::new(code, reasons::book_transfer_account_refused(account, reason))
+    }
 }
 
 /// Sums one side of a book transfer by asset.
@@ -46,10 +48,7 @@ fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmount
         let active_account = state.active_account(account).map_err(for_account(account))?;
         let sum = sums.entry(active_account.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
-            return invalid(format!(
-                "the sum of {} is more than 2^128 base units",
-                active_account.asset
-            ));
+            return invalid(reasons::book_transfer_total_overflow(active_account.asset));
         };
         *sum = new_sum;
     }
@@ -88,12 +87,10 @@ impl BookTransfer {
     fn check_sides(&self, state: &State) -> Result<(), Refusal> {
         if !(2..=Self::MAX_ACCOUNTS).contains(&self.accounts()) {
             let count = self.accounts();
-            return invalid(format!("it names {count} accounts: name 2 to {}", Self::MAX_ACCOUNTS));
+            return invalid(reasons::book_transfer_size_out_of_range(count, Self::MAX_ACCOUNTS));
         }
         if let Some(account) = self.from.keys().find(|account| self.to.contains_key(account)) {
-            return invalid(format!(
-                "account {account} is on both sides: book only the difference"
-            ));
+            return invalid(reasons::book_transfer_account_on_both_sides(*account));
         }
         let taken = sums(state, &self.from)?;
         let given = sums(state, &self.to)?;
@@ -101,8 +98,9 @@ impl BookTransfer {
             let [taken, given] =
                 [&taken, &given].map(|sums| sums.get(asset).copied().unwrap_or_default());
             if taken != given {
-                return invalid(format!(
-                    "it takes {taken} of {asset}, and gives {given}: both must be equal"
+                return invalid(reasons::book_transfer_unbalanced(
+                    asset.amount(taken),
+                    asset.amount(given),
                 ));
             }
         }
@@ -114,10 +112,10 @@ impl BookTransfer {
 /// client.
 fn check_leg(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
-        return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
+        return ErrorCode::AmountInvalid.refuse(reasons::book_transfer_amount_zero());
     }
     let Some(only_to) = &account.only_to else { return Ok(()) };
-    ErrorCode::AccountRestricted.refuse(format!("its money is held, and can only go to {only_to}"))
+    ErrorCode::AccountRestricted.refuse(reasons::book_transfer_funds_held(only_to))
 }
 
 /// Decides the debit of one account.
@@ -190,9 +188,7 @@ impl BookedSums {
             if self.given.contains_key(&account)
                 && !state.active_account(account)?.overdraft.is_zero()
             {
-                return invalid(format!(
-                    "an earlier book transfer covers the overdraft of {account}"
-                ));
+                return invalid(reasons::book_transfer_overdraft_already_repaid(account));
             }
             credit_account(state, account, sum, cause.clone())?;
         }
@@ -210,7 +206,8 @@ fn with_earlier(
 ) -> Result<BTreeMap<AccountId, Amount>, Refusal> {
     let add = |(&account, amount): (&AccountId, &Amount)| {
         let sum = amount.checked_add(earlier.get(&account).copied().unwrap_or_default());
-        let too_much = || invalid(format!("the sum for {account} is more than 2^128 base units"));
+        let too_much =
+            || invalid(reasons::book_transfer_account_refused(account, reasons::amount_overflow()));
         sum.map_or_else(too_much, |sum| Ok((account, sum)))
     };
     side.iter().map(add).collect()
@@ -221,9 +218,7 @@ fn with_earlier(
 pub(crate) fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
     let governance = state.governance.in_force()?;
     if governance.policy.book_transfers.is_empty() {
-        return invalid(
-            "the policy lets nobody approve book transfers: add `book-transfers` to it".to_owned(),
-        );
+        return invalid(reasons::book_transfers_disabled());
     }
     Ok(Quorums::resolve(&governance.policy.book_transfers, &governance.groups()))
 }

@@ -67,6 +67,7 @@ mod prelude {
         decision::{DecisionResult, Events, decide_on},
         labels::LabelTarget,
         policy::Quorums,
+        reasons,
     };
     pub(super) use serde::{Deserialize, Serialize};
 }

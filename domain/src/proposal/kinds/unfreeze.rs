@@ -25,14 +25,12 @@ impl ProposalAction for Unfreeze {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         let count = self.freezes.len();
         if !(1..=Self::MAX_FREEZES).contains(&count) {
-            let reason = format!("it names {count} freezes: name 1 to {}", Self::MAX_FREEZES);
-            return ErrorCode::CountLimit.refuse(reason);
+            return ErrorCode::CountLimit
+                .refuse(reasons::unfreeze_count_out_of_range(count, Self::MAX_FREEZES));
         }
         match self.freezes.iter().find(|id| state.freezes.get(**id).is_none()) {
             None => Ok(()),
-            Some(id) => {
-                ErrorCode::FreezeState.refuse(format!("freeze {id} is not in force: omit it"))
-            }
+            Some(id) => ErrorCode::FreezeState.refuse(reasons::unfreeze_not_in_force(*id)),
         }
     }
 

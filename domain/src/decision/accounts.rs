@@ -9,6 +9,7 @@ use crate::{
     AccountId, Asset, ClientId, ErrorCode, Intent, Refusal, State, UserId,
     account::{self, NameRequested},
     governance::Role,
+    reasons,
 };
 
 /// The maximum number of accounts per client. Limited because signers keep all accounts in memory.
@@ -32,22 +33,20 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
         check_admitted(state, asset)?;
         let expected_id = AccountId::derive(client, asset);
         if id != expected_id {
-            let reason = format!("the client's account in {asset} has the id {expected_id}");
-            return ErrorCode::AccountState.refuse(reason);
+            return ErrorCode::AccountState
+                .refuse(reasons::token_account_id_mismatch(asset, expected_id.to_string()));
         }
     } else if crate::id::is_derived(id.0) {
         // Otherwise this account could take the ID of a token account, whose deposits would then be
         // credited in the native asset.
-        let reason = "ids of UUID version 8 are for accounts in tokens: use a random one";
-        return ErrorCode::AccountState.refuse(reason);
+        return ErrorCode::AccountState.refuse(reasons::account_id_reserved_for_tokens());
     }
     // Accounts in fungible tokens are exempt, because deposits open them and must not be refused.
     // The policy's token list bounds their number.
     let is_limited = asset.is_native() || asset.item().is_some();
     if is_limited && state.account_holders.get(&client).is_some_and(|count| *count >= MAX_ACCOUNTS)
     {
-        let reason = format!("client {client} has {MAX_ACCOUNTS} accounts, and can't have more");
-        return ErrorCode::CountLimit.refuse(reason);
+        return ErrorCode::CountLimit.refuse(reasons::account_limit_reached(client, MAX_ACCOUNTS));
     }
     state.decide_account(id, account::Command::Open { client, asset })
 }
@@ -57,8 +56,8 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
     for id in intent.payers() {
         let only_to = &state.active_account(id)?.only_to;
         if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
-            let reason = format!("the money in account {id} can only go to {to}");
-            return ErrorCode::AccountRestricted.refuse(reason);
+            return ErrorCode::AccountRestricted
+                .refuse(reasons::account_destination_restricted(id, to));
         }
     }
     Ok(())
@@ -82,9 +81,9 @@ pub(super) fn check_admitted(state: &State, asset: Asset) -> Result<(), Refusal>
         return Ok(());
     }
     let reason = if tokens.0.contains_key(&asset) {
-        format!("{asset} is a collection: name one of its items, such as {asset}#1")
+        reasons::nft_item_required(asset)
     } else {
-        format!("the policy doesn't admit {asset}: a quorum must add the token first")
+        reasons::token_not_in_policy(asset)
     };
     ErrorCode::TokenUnknown.refuse(reason)
 }

@@ -15,6 +15,7 @@ use crate::{
         self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
     proposal::{KeyCeremony, Subject},
+    reasons,
 };
 
 /// Validates a ceremony's plan and participants, and opens the proposal to approve it.
@@ -55,11 +56,7 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
     match conflicting.filter(|_| is_multisig(plan)) {
         None => Ok(()),
         Some(CeremonyPlan { key, .. }) => {
-            let reason = format!(
-                "its id ends with the same 31 bits as key {key}, so offline signers would derive \
-                 the same keys: choose another id"
-            );
-            ErrorCode::IdTaken.refuse(reason)
+            ErrorCode::IdTaken.refuse(reasons::key_id_derivation_collision(*key))
         }
     }
 }
@@ -82,8 +79,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     if !plan.protocol.is_public_key(public_key)
         || !signers::has_signed(state, *signer, &text, signature)?
     {
-        let reason = format!("signer {signer} did not sign this confirmation");
-        return ErrorCode::CeremonySignature.refuse(reason);
+        return ErrorCode::CeremonySignature.refuse(reasons::key_confirmation_invalid(*signer));
     }
     Ok(())
 }
@@ -106,8 +102,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &Reason) -> DecisionResult 
     let key = state.key(id);
     // Failing it now would leave a proposal that can be neither voted on nor canceled.
     if let Key::Requested(_) = key {
-        let reason = "the ceremony awaits its approval: cancel its proposal instead";
-        return ErrorCode::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reasons::ceremony_pending_approval());
     }
     let Key::Ceremony(ceremony) = key else { return key.wrong_state() };
     let failed = state.decide_key(id, key::Command::Fail { reason: reason.clone() })?;

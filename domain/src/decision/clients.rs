@@ -7,13 +7,14 @@
 
 use super::{DecisionResult, decide_on, prices::check_time};
 use crate::{
-    ClientId, ErrorCode, Refusal, State, Stream, Timestamp, approval_message,
+    ClientId, ErrorCode, Reason, Refusal, State, Stream, Timestamp, approval_message,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::Role,
     policy::{ClientRules, Label, Policy},
+    reasons,
 };
 
-pub(crate) fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+pub(crate) fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::ClientStatus.refuse(reason)
 }
 
@@ -30,11 +31,11 @@ fn rank(rules: &ClientRules, class: &Label) -> Option<usize> {
 /// Checks that the policy defines classes, and that the status's class is one of them.
 pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Refusal> {
     let Some(rules) = rules(state.policy()?) else {
-        return refuse("the policy has no classes of clients: add `compliance.clients`");
+        return refuse(reasons::client_classes_not_configured());
     };
     match status.class() {
         Some(class) if rank(rules, class).is_none() => {
-            refuse(format!("the policy has no class `{class}`"))
+            refuse(reasons::client_class_not_defined(class))
         }
         Some(_) | None => Ok(()),
     }
@@ -46,15 +47,12 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
     let governance = state.governance.in_force()?;
     match &status_set.author {
         ClientStatusAuthor::Officers { .. } => {
-            return refuse("several officers decide through a proposal");
+            return refuse(reasons::compliance_proposal_required());
         }
         ClientStatusAuthor::Officer(officer) => {
             governance.may(*officer, &[Role::Compliance])?;
             if !is_stricter(state, &status_set) {
-                return refuse(
-                    "one officer can only lower an active client's class, or bring the review \
-                     forward: ask the quorum for compliance",
-                );
+                return refuse(reasons::client_status_not_stricter());
             }
         }
         ClientStatusAuthor::Server(signed) => {
@@ -68,7 +66,7 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
             // the log.
             let is_new = current.is_none_or(|current| *current == status_set.status);
             if !is_new || !may_admit(&governance.policy, &status_set.status, signed.at) {
-                return refuse("the compliance server can only give a new client the lowest class");
+                return refuse(reasons::client_admission_not_permitted());
             }
         }
     }
@@ -104,11 +102,9 @@ pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusa
     let Some(rules) = rules(state.policy()?) else { return Ok(()) };
     let reason = match state.clients.status(client) {
         Some(ClientStatus::Active { class, .. }) if rank(rules, class).is_some() => return Ok(()),
-        Some(ClientStatus::Active { class, .. }) => {
-            format!("client {client} has the class `{class}`, which the policy lacks")
-        }
-        Some(ClientStatus::Closed { since }) => format!("client {client} left at {since}"),
-        None => format!("client {client} is not active yet"),
+        Some(ClientStatus::Active { class, .. }) => reasons::client_class_removed(client, class),
+        Some(ClientStatus::Closed { since }) => reasons::client_offboarded(client, *since),
+        None => reasons::client_not_admitted(client),
     };
     ErrorCode::ClientInactive.refuse(reason)
 }
@@ -125,8 +121,7 @@ pub(crate) fn check_request(
     }
     match state.clients.status(client) {
         Some(ClientStatus::Active { review_by, .. }) if now >= *review_by => {
-            ErrorCode::ReviewOverdue
-                .refuse(format!("client {client} had to be reviewed by {review_by}"))
+            ErrorCode::ReviewOverdue.refuse(reasons::client_review_expired(client, *review_by))
         }
         Some(_) | None => Ok(()),
     }

@@ -9,6 +9,7 @@ use crate::{
     ClientId, ErrorCode, Intent, Refusal, State, Stream,
     freeze::{self, FreezeScope},
     governance::Role,
+    reasons,
     transfer::{ReturnPurpose, TransferRequest},
 };
 use uuid::Uuid;
@@ -26,7 +27,9 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     match scope {
         FreezeScope::Wallet(id) => state.active_wallet(*id).map(drop),
         FreezeScope::Client(id) if state.account_holders.contains_key(id) => Ok(()),
-        FreezeScope::Client(_) => ErrorCode::AccountState.refuse("this client has no account"),
+        FreezeScope::Client(id) => {
+            ErrorCode::AccountState.refuse(reasons::client_has_no_account(*id))
+        }
         FreezeScope::Destination { .. } | FreezeScope::Everything => Ok(()),
     }
 }

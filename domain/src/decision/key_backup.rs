@@ -8,6 +8,8 @@ use super::{DecisionResult, check_trusted, signers};
 use crate::{
     ErrorCode, KeyId, Refusal, SignerId, State, Timestamp, approval_message,
     key::{self, BackedUp, RecoveryDrilled},
+    policy::TimeSpan,
+    reasons,
 };
 
 /// How far a signer's clock may be ahead of the log's, in seconds.
@@ -20,12 +22,11 @@ const MAX_REPORT_AGE_S: u64 = 7 * 86_400;
 /// Refuses a report that is dated in the future or is stale.
 fn check_time(taken_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if taken_at > now.plus_seconds(MAX_AHEAD_S) {
-        let reason = format!("the signer dated it {taken_at}, but it is only {now}");
-        return ErrorCode::KeyBackup.refuse(reason);
+        return ErrorCode::KeyBackup.refuse(reasons::signed_in_future(taken_at, now));
     }
     if taken_at.plus_seconds(MAX_REPORT_AGE_S) < now {
-        let reason = format!("it is of {taken_at}, and reports expire after a week: make another");
-        return ErrorCode::KeyBackup.refuse(reason);
+        return ErrorCode::KeyBackup
+            .refuse(reasons::backup_report_expired(taken_at, TimeSpan(MAX_REPORT_AGE_S)));
     }
     Ok(())
 }
@@ -38,7 +39,7 @@ fn check_report(
     signature: &crate::Bytes,
 ) -> Result<(), Refusal> {
     if !signers::has_signed(state, signer, text, signature)? {
-        return ErrorCode::KeyBackup.refuse(format!("signer {signer} did not sign this"));
+        return ErrorCode::KeyBackup.refuse(reasons::backup_report_signature_invalid(signer));
     }
     check_trusted(state, [&signer])
 }
@@ -57,8 +58,7 @@ pub(super) fn back_up(
     check_time(backed_up.taken_at, now)?;
     let unknown_user = backed_up.officers.iter().find(|id| !governance.users.contains_key(id));
     if let Some(unknown_user) = unknown_user {
-        return ErrorCode::KeyBackup
-            .refuse(format!("user {unknown_user} is not in the governance configuration"));
+        return ErrorCode::KeyBackup.refuse(reasons::shard_holder_not_enrolled(*unknown_user));
     }
     state.decide_key(id, key::Command::BackUp(backed_up))
 }

@@ -16,6 +16,7 @@ use crate::{
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
+    reasons,
 };
 use std::collections::BTreeSet;
 
@@ -53,7 +54,7 @@ pub fn restoring_change(
 ) -> Result<KeyChange, Refusal> {
     let active = state.key(key).existing()?;
     let Some(index) = active.index_of(lost) else {
-        return ErrorCode::CeremonyPlan.refuse(format!("signer {lost} does not hold the key"));
+        return ErrorCode::CeremonyPlan.refuse(reasons::signer_holds_no_share(lost));
     };
     let joining = Some(Joining { signer: joining, index });
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
@@ -82,11 +83,7 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active_wallet = state.active_wallet(wallet)?;
     match policy.on_compromise(wallet, active_wallet.tier, active_wallet.network) {
         Some((rule, OnCompromise::Rotate)) => {
-            let reason = format!(
-                "{rule}: a quarantined signer holds the key of wallet {wallet}: rotate the wallet \
-                 to another key instead"
-            );
-            ErrorCode::Policy.refuse(reason)
+            ErrorCode::Policy.refuse(reasons::compromise_requires_rotation(rule, wallet))
         }
         Some((_, OnCompromise::Refresh)) | None => Ok(()),
     }
@@ -160,7 +157,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> R
     if signers::has_signed(state, *signer, &text, signature)? {
         return Ok(());
     }
-    ErrorCode::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
+    ErrorCode::CeremonySignature.refuse(reasons::key_confirmation_invalid(*signer))
 }
 
 /// Records that a participant has stored its new share. The last confirmation switches the key to
@@ -184,8 +181,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &Reason) -> DecisionResult 
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
         // Failing an unapproved change would leave a proposal that can be neither voted on nor
         // canceled.
-        let reason = "no approved change is under way: cancel the proposal if one awaits approval";
-        return ErrorCode::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reasons::no_approved_key_change());
     };
     let fail = Command::Change(ChangeCommand::Fail { reason: reason.clone() });
     Ok(state.decide_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))

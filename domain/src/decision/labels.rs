@@ -9,6 +9,7 @@ use crate::{
     governance::Role,
     labels::{LabelChanged, LabelTarget},
     policy::Label,
+    reasons,
 };
 
 /// Sets a label on the authority of a single initiator, without a proposal.
@@ -33,7 +34,7 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
         }
         LabelTarget::Signer(id) => {
             if !is_in_use(state, changed.labeled) {
-                return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {id}"));
+                return ErrorCode::SignerState.refuse(reasons::signer_not_enrolled(id));
             }
         }
         // A client can have a label before it has an account.
@@ -63,8 +64,11 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
     if labeled.needs_quorum_to_edit()
         && let Some((other, _)) = wallets_and_signers.find(is_other)
     {
-        let reason = format!("{label} is the label of {} {}", other.kind(), other.id());
-        return ErrorCode::LabelState.refuse(reason);
+        return ErrorCode::LabelState.refuse(reasons::label_in_use(
+            label,
+            other.kind(),
+            other.id(),
+        ));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! starts it, and rotation transfers then move the funds to the successor.
 
 use super::DecisionResult;
-use crate::{ErrorCode, State, WalletId, key};
+use crate::{ErrorCode, State, WalletId, key, reasons};
 
 /// Retires the key of a rotated wallet, once it has no transfer in flight and no balance that is
 /// worth a rotation transfer.
@@ -14,11 +14,10 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     let tokens = &state.policy()?.tokens;
     let mut assets = wallet.tokens().into_iter().chain([wallet.network.native_asset()]);
     if assets.any(|asset| wallet.rotation_dust(asset, tokens).is_none()) {
-        return ErrorCode::InternalTransfer
-            .refuse("the wallet still holds something that is worth a rotation transfer");
+        return ErrorCode::InternalTransfer.refuse(reasons::rotation_funds_remaining(id));
     }
     if state.transfers_from(id).next().is_some() || wallet.funds.has_reservations() {
-        return ErrorCode::InternalTransfer.refuse("a transfer out of the wallet isn't over yet");
+        return ErrorCode::InternalTransfer.refuse(reasons::rotation_transfers_in_flight(id));
     }
     state.decide_key(wallet.key, key::Command::Retire)
 }

@@ -11,6 +11,7 @@ use crate::{
     Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp, approval_message,
     governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
+    reasons,
     signer::{BuildReport, CUSTODIANS, Command, Enrolled, OfflineSessionCompleted, Quarantined},
 };
 
@@ -27,9 +28,7 @@ pub fn check_trusted<'a>(
         |id: &&SignerId| state.signers.get(id).is_some_and(|signer| signer.quarantine.is_some());
     match signers.into_iter().find(quarantined) {
         None => Ok(()),
-        Some(signer) => {
-            ErrorCode::SignerQuarantined.refuse(format!("an officer quarantined signer {signer}"))
-        }
+        Some(signer) => ErrorCode::SignerQuarantined.refuse(reasons::signer_in_quarantine(*signer)),
     }
 }
 
@@ -52,11 +51,8 @@ pub fn check_builds<'a>(
     for id in signers {
         let reason = match state.signers.get(id).and_then(|signer| signer.running.as_ref()) {
             Some(running) if governance.admits(running.build) => continue,
-            Some(running) => format!(
-                "signer {id} runs the build with SHA-256 {}, which is not admitted",
-                running.build
-            ),
-            None => format!("signer {id} has not said yet which build it runs"),
+            Some(running) => reasons::signer_build_not_admitted(*id, running.build),
+            None => reasons::signer_build_unreported(*id),
         };
         return ErrorCode::BuildNotAdmitted.refuse(reason);
     }
@@ -73,14 +69,11 @@ pub(super) fn reach(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     if governance.is_offline(id) {
-        let reason =
-            format!("signer {id} is offline, so only its offline sessions say what it runs");
-        return ErrorCode::SignerState.refuse(reason);
+        return ErrorCode::SignerState.refuse(reasons::build_report_from_air_gapped_signer(id));
     }
     let text = approval_message::build_report(governance.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
-        let reason = format!("signer {id} did not sign this report for this log");
-        return ErrorCode::ReportInvalid.refuse(reason);
+        return ErrorCode::ReportInvalid.refuse(reasons::build_report_signature_invalid(id));
     }
     report.check(now)?;
     state.decide_signer(id, Command::Reach(report))
@@ -105,12 +98,7 @@ pub(super) fn check_enrolled<'a>(
 }
 
 fn enrollment(state: &State, signer: SignerId) -> Result<&Enrollment, Refusal> {
-    let unknown = || {
-        Refusal::new(
-            ErrorCode::SignerState,
-            format!("signer {signer} is not in the governance configuration"),
-        )
-    };
+    let unknown = || Refusal::new(ErrorCode::SignerState, reasons::signer_not_enrolled(signer));
     state.governance.in_force()?.signers.get(&signer).ok_or_else(unknown)
 }
 
@@ -129,16 +117,16 @@ pub(super) fn offline_session(
     let governance = state.governance.in_force()?;
     let id = completed_session.signer;
     if !governance.is_offline(id) {
-        return ErrorCode::OfflineSessionInvalid.refuse(format!("{id} is not an offline signer"));
+        return ErrorCode::OfflineSessionInvalid.refuse(reasons::signer_not_air_gapped(id));
     }
     if completed_session.custodians.len() < CUSTODIANS {
-        let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
-        return ErrorCode::OfflineSessionInvalid.refuse(reason);
+        return ErrorCode::OfflineSessionInvalid
+            .refuse(reasons::offline_session_too_few_custodians(CUSTODIANS));
     }
     let text = approval_message::offline_session(governance.log, &completed_session);
     if !has_signed(state, id, &text, &completed_session.signature)? {
         return ErrorCode::OfflineSessionInvalid
-            .refuse(format!("signer {id} did not sign these responses"));
+            .refuse(reasons::offline_session_signature_invalid(id));
     }
     state.decide_signer(id, Command::OfflineSession(completed_session))
 }

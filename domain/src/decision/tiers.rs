@@ -10,6 +10,7 @@ use crate::{
     ErrorCode, FundsModel, Network, Refusal, SignerId, State,
     governance::ActiveGovernance,
     key::{ActiveKey, CeremonyPlan, Protocol},
+    reasons,
     wallet::{ActiveWallet, ParticipantCounts, Tier},
 };
 use std::collections::BTreeSet;
@@ -50,8 +51,8 @@ pub(super) fn check(
         participants.check(*tier).map_err(|refusal| {
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
-                Some(wallet) => format!("wallet {wallet}: {}", refusal.reason),
-                None => refusal.reason.to_string(),
+                Some(wallet) => reasons::other_wallet_tier_violated(wallet, refusal.reason),
+                None => refusal.reason,
             };
             Refusal::new(refusal.code, reason)
         })?;
@@ -71,11 +72,7 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
     if tier != Tier::Cold || !expires {
         return Ok(());
     }
-    let reason = format!(
-        "a wallet on {network} can't be cold: its transactions expire before custodians have \
-         visited the offline signers. Use a warm wallet with limits"
-    );
-    ErrorCode::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reasons::cold_tier_unsupported(network))
 }
 
 /// Refuses offline signers on networks where only the signer's clock prevents a double payment. An
@@ -90,11 +87,7 @@ pub(super) fn check_clocks(
     else {
         return Ok(());
     };
-    let reason = format!(
-        "signer {signer} is offline, and on {network} only a signer's clock keeps a payment from \
-         being made twice: use a key that only connected signers hold"
-    );
-    ErrorCode::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reasons::air_gapped_clock_untrusted(*signer, network))
 }
 
 /// Refuses offline participants if the protocol would need several offline sessions per signature,
@@ -105,14 +98,8 @@ pub(super) fn check_participants<'a>(
     signers: impl IntoIterator<Item = &'a SignerId>,
 ) -> Result<(), Refusal> {
     match signers.into_iter().find(|signer| governance.is_offline(**signer)) {
-        Some(signer) if !protocol.can_be_offline() => {
-            let reason = format!(
-                "signer {signer} is offline, and can't hold a {} key: use a multisig key, or a key \
-                 in an HSM",
-                protocol.name()
-            );
-            ErrorCode::CeremonyPlan.refuse(reason)
-        }
+        Some(signer) if !protocol.can_be_offline() => ErrorCode::CeremonyPlan
+            .refuse(reasons::air_gapped_protocol_unsupported(*signer, protocol.name())),
         Some(_) | None => Ok(()),
     }
 }
@@ -138,11 +125,7 @@ pub(super) fn check_witnesses(
     if needed <= witnesses {
         return Ok(());
     }
-    let reason = format!(
-        "the key could never sign: {needed} witnesses would have to cosign the log, and it has \
-         {witnesses}. Add outside witnesses, or make fewer participants connected"
-    );
-    ErrorCode::CeremonyPlan.refuse(reason)
+    ErrorCode::CeremonyPlan.refuse(reasons::key_needs_more_witnesses(needed, witnesses))
 }
 
 #[cfg(test)]

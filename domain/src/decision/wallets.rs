@@ -8,6 +8,7 @@ use crate::{
     Address, AddressPath, Branch, ErrorCode, Refusal, SignatureKind, State, UserId, WalletId,
     governance::Role,
     key::{self, KeyScheme, Protocol},
+    reasons,
     wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
 };
 
@@ -39,8 +40,8 @@ pub(super) fn create_wallet(
     let active = state.key(key_id).active()?;
     let protocol = active.plan.protocol;
     if signs_for(protocol) != Some(network.signs()) {
-        let reason = format!("a {} key can't sign for {network}", protocol.name());
-        return ErrorCode::WalletState.refuse(reason);
+        return ErrorCode::WalletState
+            .refuse(reasons::key_protocol_wrong_network(protocol.name(), network));
     }
     tiers::check_network(network, tier)?;
     tiers::check_clocks(governance, network, &active.all_signers())?;
@@ -82,11 +83,8 @@ pub(super) fn derive_address(
     if let Some(owner) = derived.account {
         let active_account = state.active_account(owner)?;
         if active_account.asset != wallet.network.native_asset() {
-            let reason = format!(
-                "the account is in {}, the wallet on {}",
-                active_account.asset, wallet.network
-            );
-            return ErrorCode::AccountState.refuse(reason);
+            return ErrorCode::AccountState
+                .refuse(reasons::address_owner_wrong_asset(active_account.asset, wallet.network));
         }
     }
     let requested = DerivedAddress { path: derived.path, account: derived.account };
@@ -104,17 +102,14 @@ pub(super) fn derive_address(
         if is_known {
             return Ok(Events::default());
         }
-        let reason = "this wallet has only one address, and it belongs to another account: create \
-                       another wallet, with its own key";
-        return ErrorCode::WalletSingleAddress.refuse(reason);
+        return ErrorCode::WalletSingleAddress.refuse(reasons::single_address_taken(id));
     }
     state.decide_wallet(id, wallet::Command::Derive(derived))
 }
 
 /// Returns the derivation path of one of the wallet's addresses.
 pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
-    let unknown =
-        || Refusal::new(ErrorCode::AddressState, format!("{address} is no address of the wallet"));
+    let unknown = || Refusal::new(ErrorCode::AddressState, reasons::address_not_in_wallet(address));
     Ok(wallet.addresses.get(address).ok_or_else(unknown)?.path)
 }
 

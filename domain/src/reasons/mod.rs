@@ -19,6 +19,7 @@ macro_rules! catalog {
 
 catalog! {
     account,
+    account_rules,
     approval_key,
     book_transfers,
     compliance_record,
@@ -28,6 +29,7 @@ catalog! {
     governance,
     identifier,
     key,
+    key_management,
     outcomes,
     planning,
     policy_lint,

@@ -27,7 +27,10 @@ pub struct SetClientStatus {
 impl ProposalAction for SetClientStatus {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         if self.clients.is_empty() || self.clients.len() > MAX_CLIENTS {
-            return clients::refuse(format!("name 1 to {MAX_CLIENTS} clients"));
+            return clients::refuse(reasons::client_count_out_of_range(
+                self.clients.len(),
+                MAX_CLIENTS,
+            ));
         }
         clients::check_class(state, &self.status)?;
         let set = |&client| {

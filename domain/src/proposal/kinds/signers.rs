@@ -46,8 +46,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     let id = change.signer();
     if matches!(change, SignerChange::Enroll(_)) {
         if state.signers.contains_key(&id) {
-            let reason = format!("there is or was a signer {id}: enroll it with another id");
-            return ErrorCode::SignerState.refuse(reason);
+            return ErrorCode::SignerState.refuse(reasons::signer_id_reused(id));
         }
         return Ok(());
     }
@@ -62,8 +61,9 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
         Key::Unknown | Key::Failed => false,
     };
     match state.keys.iter().find(takes_part) {
-        Some((key, _)) => ErrorCode::SignerState
-            .refuse(format!("signer {id} takes part in key {key}: drop it there first")),
+        Some((key, _)) => {
+            ErrorCode::SignerState.refuse(reasons::signer_still_participant(id, *key))
+        }
         None => Ok(()),
     }
 }

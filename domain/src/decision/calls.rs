@@ -11,6 +11,7 @@ use crate::{
     AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
+    reasons,
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
 };
 
@@ -22,10 +23,7 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     check_caller(state, intent)?;
     if intent.allowance_token(&governance.policy.tokens).is_some() {
         gas_station(state, intent.network).map_err(|Refusal { reason, .. }| {
-            Refusal::new(
-                ErrorCode::CallInvalid,
-                format!("{reason}, which must pay for the allowance"),
-            )
+            Refusal::new(ErrorCode::CallInvalid, reasons::allowance_fee_unfunded(reason))
         })?;
     }
     Ok(())
@@ -38,7 +36,7 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let account = state.active_account(intent.account)?;
     if account.only_to.is_some() {
-        return ErrorCode::AccountRestricted.refuse("held money can't be used for a call");
+        return ErrorCode::AccountRestricted.refuse(reasons::call_with_held_funds());
     }
     if let Some((_, Some(owner))) =
         state.active_wallet(intent.wallet)?.address_at(AddressPath::OMNIBUS)
@@ -46,10 +44,7 @@ fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     {
         return Ok(());
     }
-    ErrorCode::CallInvalid.refuse(
-        "only the client who has the wallet's first address can call contracts: give this client a \
-         wallet of its own",
-    )
+    ErrorCode::CallInvalid.refuse(reasons::call_requires_omnibus_owner())
 }
 
 /// Builds the next internal transfer for a call's allowance, with the ID `transfer`: first the
@@ -69,11 +64,10 @@ pub fn allowance_transfer(
     } else {
         let intent = check_member(state, call, now, now)?.intent;
         let Some(token) = intent.allowance_token(&state.policy()?.tokens) else {
-            return ErrorCode::InternalTransfer.refuse("this transfer needs no allowance");
+            return ErrorCode::InternalTransfer.refuse(reasons::allowance_not_needed());
         };
         if let Some(earlier) = earlier_allowance(state, intent) {
-            let reason = format!("the contract may still have the allowance of call {earlier}");
-            return ErrorCode::InternalTransfer.refuse(reason);
+            return ErrorCode::InternalTransfer.refuse(reasons::allowance_not_revoked(earlier));
         }
         (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
     };
@@ -130,18 +124,16 @@ pub(super) fn check_internal_transfer(
     if *requested == expected {
         return Ok(());
     }
-    ErrorCode::InternalTransfer
-        .refuse("an allowance has exactly its call's token, contract and amount, and then 0")
+    ErrorCode::InternalTransfer.refuse(reasons::allowance_mismatch())
 }
 
 /// Checks that the grant is signed, and that the allowance has not ended and has no revocation yet.
 fn check_granted(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
     if allowance.is_over || allowance.revocation.is_some() {
-        return ErrorCode::TransferState.refuse("its allowance has ended");
+        return ErrorCode::TransferState.refuse(reasons::allowance_ended());
     }
     if state.transfer(allowance.grant).awaits_signature() {
-        let reason = format!("it waits for its allowance, transfer {}", allowance.grant);
-        return ErrorCode::TransferState.refuse(reason);
+        return ErrorCode::TransferState.refuse(reasons::allowance_grant_unsigned(allowance.grant));
     }
     Ok(())
 }
@@ -154,7 +146,7 @@ pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
     }
     match state.allowances.get(&id) {
         Some(allowance) => check_granted(state, allowance),
-        None => ErrorCode::TransferState.refuse("the call needs an allowance first"),
+        None => ErrorCode::TransferState.refuse(reasons::allowance_required()),
     }
 }
 
@@ -172,8 +164,7 @@ pub(super) fn check_nonce(
         && allowance.grant != id
         && matches!(spends, Spends::AccountNonce(nonce) if Some(*nonce) <= allowance.grant_nonce)
     {
-        return ErrorCode::WalletReserved
-            .refuse("its account nonce must be above that of the grant");
+        return ErrorCode::WalletReserved.refuse(reasons::nonce_not_after_allowance());
     }
     Ok(())
 }

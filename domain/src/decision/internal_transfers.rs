@@ -9,11 +9,12 @@
 use super::{DecisionResult, Events, calls, freeze, holds, max_balance, own_node, wallets};
 use crate::{
     AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
-    Intent, Network, ProposalId, Refusal, State, Timestamp, WalletId,
+    Intent, Network, ProposalId, Reason, Refusal, State, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_internal_transfer_cost,
     policy::GasStation,
+    reasons,
     transfer::{self, ConfirmedPayment, InternalRequested, InternalTransfer, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
@@ -22,7 +23,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 
@@ -78,7 +79,7 @@ impl InternalTransferLimits {
 pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation, Refusal> {
     let gas_station = state.policy()?.gas_station.get(&network);
     gas_station.ok_or_else(|| {
-        let reason = format!("the policy has no gas station for {network}");
+        let reason = reasons::gas_station_not_configured(network);
         Refusal::new(ErrorCode::InternalTransfer, reason)
     })
 }
@@ -94,29 +95,33 @@ pub(super) fn request(
     let wallet = state.active_wallet(intent.wallet)?;
     let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
-        return refuse("it must name the proposal that rotated the wallet, or none without one");
+        return refuse(reasons::internal_transfer_rotation_mismatch());
     }
     if !intent.is_on(wallet.network) {
-        return refuse(format!("the wallet is on {}", wallet.network));
+        return refuse(reasons::wallet_on_other_network(intent.wallet, wallet.network));
     }
     // It has no approval, so it must not pay an invoice.
     if intent.request.is_some() {
-        return ErrorCode::PaymentRequest.refuse("an internal transfer can't pay an invoice");
+        return ErrorCode::PaymentRequest.refuse(reasons::internal_transfer_pays_invoice());
     }
     if intent.account != limits.account || intent.fee_account != limits.account {
-        return refuse(format!("its fee must come from account {}", limits.account));
+        return refuse(reasons::internal_transfer_wrong_fee_account(limits.account));
     }
+    let native = wallet.network.native_asset();
     if intent.max_fee.is_zero() || intent.max_fee > limits.max_fee {
-        return refuse(format!("it may cost at most {}, not {}", limits.max_fee, intent.max_fee));
+        return refuse(reasons::internal_transfer_max_fee_out_of_range(
+            native.amount(intent.max_fee),
+            native.amount(limits.max_fee),
+        ));
     }
-    limits.budget.check(intent.max_fee, wallet.network.native_asset().amount(limits.total))?;
+    limits.budget.check(intent.max_fee, native.amount(limits.total))?;
     freeze::check(state, intent)?;
     state.key(wallet.key).active()?;
     check_spent(wallet, requested)?;
     if let Some(call) = internal.allows {
         calls::check_internal_transfer(state, call, requested, now)?;
     } else if intent.call.is_some() {
-        return refuse("only the internal transfers of an allowance call a contract");
+        return refuse(reasons::internal_transfer_calls_contract());
     } else if wallet.network.has_own_node() {
         own_node::check_internal_transfer(state, requested)?;
     } else {
@@ -172,10 +177,7 @@ fn check_destination(
 /// Refuses a receiving wallet whose key is not active. An attacker may hold a quarantined key.
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
-        Refusal::new(
-            ErrorCode::InternalTransfer,
-            format!("the receiving wallet can't be used: {reason}"),
-        )
+        Refusal::new(ErrorCode::InternalTransfer, reasons::receiving_wallet_unusable(reason))
     };
     state.key(to.key).active().map(drop).map_err(unusable)
 }
@@ -209,7 +211,7 @@ fn gas_top_up_path(
 ) -> Result<Option<AddressPath>, Refusal> {
     let InternalRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
     let refuse_destination =
-        || refuse(format!("an internal transfer can't go to {}", intent.destination));
+        || refuse(reasons::internal_transfer_destination_invalid(&intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return refuse_destination() };
     let is_collected = *to == collecting_wallet;
@@ -244,12 +246,13 @@ fn check_gas(
         is_swept && balance.last.is_some_and(|deposit| intent.transfer.is_gas_for(deposit))
     };
     if !wallet.funds.balance()?.at(address).assets.iter().any(waits_for_gas) {
-        return refuse("no deposited token waits for gas at this address");
+        return refuse(reasons::gas_top_up_not_needed());
     }
     let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
+    let native = wallet.network.native_asset();
     match cost.filter(|_| intent.asset.is_native() && !intent.subtract_fee) {
-        Some(cost) => limits.budget.check(cost, wallet.network.native_asset().amount(limits.total)),
-        None => refuse(format!("gas and its fee together may cost at most {}", limits.max_fee)),
+        Some(cost) => limits.budget.check(cost, native.amount(limits.total)),
+        None => refuse(reasons::gas_top_up_above_limit(native.amount(limits.max_fee))),
     }
 }
 
@@ -262,17 +265,18 @@ fn check_economical(state: &State, intent: &Intent) -> Result<(), Refusal> {
         if subtract_fee && max_fee <= max_internal_transfer_cost(amount) {
             return Ok(());
         }
-        return refuse(format!(
-            "{amount} is too little for a max fee of {max_fee}, which must come out of the amount: \
-             20 times as much must arrive"
+        return refuse(reasons::internal_transfer_uneconomical(
+            asset.amount(amount),
+            asset.amount(max_fee),
         ));
     }
-    let token = state.policy()?.tokens.get(asset);
-    if !subtract_fee && token.is_some_and(|token| token.is_swept(amount)) {
+    let Some(token) = state.policy()?.tokens.get(asset) else {
+        return refuse(reasons::token_not_in_policy(asset));
+    };
+    if !subtract_fee && token.is_swept(amount) {
         return Ok(());
     }
-    let least = token.map_or_else(String::new, |token| format!(", at least {}", token.min_sweep));
-    refuse(format!("only tokens of the policy are swept, without a fee out of the amount{least}"))
+    refuse(reasons::token_sweep_invalid(asset.amount(token.min_sweep)))
 }
 
 /// Checks that the funds to spend are unreserved and cover the amount.
@@ -289,16 +293,18 @@ fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(
                 sum == intent.amount || (is_rebalance(requested) && sum > intent.amount)
             });
             if free_utxos.count() != outpoints.len() || !is_enough || outpoints.is_empty() {
-                return refuse("its UTXOs must be free, and together worth its amount");
+                return refuse(reasons::internal_transfer_utxos_invalid());
             }
             if !intent.asset.is_native() {
-                return refuse("tokens move with the native asset of their UTXOs");
+                return refuse(reasons::internal_transfer_of_utxo_token());
             }
         }
         Funds::Balance(balance) => {
             let free = balance.at(*from).balance_in(intent.asset).free();
             if !outpoints.is_empty() || intent.amount > free {
-                return refuse(format!("the address has only {free} free"));
+                return refuse(reasons::internal_transfer_exceeds_balance(
+                    intent.asset.amount(free),
+                ));
             }
         }
     }
@@ -316,7 +322,7 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     if internal.to != intent.wallet {
         let max_balance = max_balance::max_balance_of(state, intent.wallet, intent.asset)?;
         if max_balance.is_none_or(|max_balance| max_balance.colder != internal.to) {
-            return refuse(format!("the policy in force sends nothing to wallet {}", internal.to));
+            return refuse(reasons::rebalance_not_configured(intent.wallet, internal.to));
         }
     }
     if intent.network().has_own_node() {
@@ -326,9 +332,9 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     if gas_station.account == intent.account && intent.max_fee <= gas_station.max_fee {
         return Ok(());
     }
-    refuse(format!(
-        "the policy in force lets account {} pay at most {} for an internal transfer",
-        gas_station.account, gas_station.max_fee
+    refuse(reasons::gas_station_terms_violated(
+        gas_station.account,
+        intent.network().native_asset().amount(gas_station.max_fee),
     ))
 }
 
@@ -347,11 +353,7 @@ pub(super) fn check_utxos(
     let mut requested = utxos.clone();
     spent.sort_unstable();
     requested.sort_unstable();
-    if spent == requested {
-        Ok(())
-    } else {
-        refuse("it must spend the UTXOs that it was requested with")
-    }
+    if spent == requested { Ok(()) } else { refuse(reasons::internal_transfer_utxos_changed()) }
 }
 
 /// Returns the internal transfer if its destination must be credited. That excludes a

@@ -7,13 +7,14 @@
 
 use super::{DecisionResult, internal_transfers, proposal::NewProposal, request};
 use crate::{
-    Asset, ErrorCode, Intent, Refusal, State, Timestamp, WalletId,
+    Asset, ErrorCode, Intent, Reason, Refusal, State, Timestamp, WalletId,
     policy::{GasStation, MaxBalance},
+    reasons,
     transfer::InternalRequested,
     wallet::DerivedAddress,
 };
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)
 }
 
@@ -35,21 +36,13 @@ pub fn max_balance_of(
         return Ok(None);
     };
     if wallet.network.funds().has_utxos() && !asset.is_native() {
-        let reason = format!(
-            "{asset} can't have a max balance: tokens move with the native asset of their UTXOs"
-        );
-        return ErrorCode::WalletTier.refuse(reason);
+        return ErrorCode::WalletTier.refuse(reasons::max_balance_on_utxo_token(asset));
     }
     let colder = state.active_wallet(max_balance.colder)?;
     if colder.tier > wallet.tier && colder.network == wallet.network {
         return Ok(Some(max_balance));
     }
-    let reason = format!(
-        "the policy sends what wallet {id} has too much to wallet {}, which is not colder, or on \
-         another network",
-        max_balance.colder
-    );
-    ErrorCode::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reasons::rebalance_target_not_colder(id, max_balance.colder))
 }
 
 /// Whether a transfer of the excess from wallet `id` to its colder wallet is already in flight.
@@ -69,19 +62,20 @@ pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Resu
     let max_balance = max_balance_of(state, intent.wallet, intent.asset)?;
     let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == internal.to)
     else {
-        return refuse(format!("the policy sends nothing from there to wallet {}", internal.to));
+        return refuse(reasons::rebalance_not_configured(intent.wallet, internal.to));
     };
     if has_open_rebalance(state, intent.wallet, &max_balance) {
-        return refuse("another internal transfer to the colder wallet is not over");
+        return refuse(reasons::rebalance_in_flight());
     }
     let free = state.active_wallet(intent.wallet)?.funds.free(intent.asset);
     let MaxBalance { max, keep, .. } = max_balance;
     if free > max && free.checked_sub(intent.amount).is_some_and(|left| left >= keep) {
         return Ok(());
     }
-    refuse(format!(
-        "the wallet has {free} free: it sends something to the colder one above {max}, and keeps \
-         {keep}"
+    refuse(reasons::rebalance_outside_limits(
+        intent.asset.amount(free),
+        intent.asset.amount(max),
+        intent.asset.amount(keep),
     ))
 }
 
@@ -110,31 +104,36 @@ pub(super) fn refill(
     let max_balance = max_balance_of(state, to, intent.asset)?;
     let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == intent.wallet)
     else {
-        return refuse(format!("the policy doesn't refill wallet {to} from there"));
+        return refuse(reasons::refill_not_configured(intent.wallet, to));
     };
     let balance = wallet.funds.total(intent.asset);
     let missing = max_balance.keep.saturating_sub(balance);
     if balance >= max_balance.low || intent.amount > missing {
-        return refuse(format!(
-            "wallet {to} has {balance}: it is refilled below {}, and up to {}",
-            max_balance.low, max_balance.keep
+        return refuse(reasons::refill_outside_limits(
+            to,
+            intent.asset.amount(balance),
+            intent.asset.amount(max_balance.low),
+            intent.asset.amount(max_balance.keep),
         ));
     }
     if is_being_refilled(state, to, intent.asset) {
-        return refuse(format!("wallet {to} is being refilled already"));
+        return refuse(reasons::refill_in_flight(to));
     }
     let is_own =
         |derived: &DerivedAddress| internal_transfers::is_own(intent.network(), derived.path);
     if !wallet.addresses.get(&intent.destination).is_some_and(is_own) {
-        return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
+        return refuse(reasons::refill_destination_invalid(&intent.destination, to));
     }
     let GasStation { account, max_fee, .. } =
         *internal_transfers::gas_station(state, intent.network())?;
     if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
-        return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
+        return refuse(reasons::gas_station_terms_violated(
+            account,
+            intent.network().native_asset().amount(max_fee),
+        ));
     }
     if intent.subtract_fee {
-        return refuse("the fee of a refill doesn't come out of its amount");
+        return refuse(reasons::refill_fee_subtracted());
     }
     request::record_request(state, intent, Some(to), new_proposal, now)
 }

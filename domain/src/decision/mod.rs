@@ -75,7 +75,7 @@ use crate::{
     approval_message::{SignedVote, Vote},
     governance,
     key::{self, KeyRequest},
-    order, signer,
+    order, reasons, signer,
     transfer::{self, InternalRequested},
     wallet::Created,
 };
@@ -113,8 +113,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
         if matches!(command, C::RequestTransfer { .. }) {
             order::check_transfer_id(intent)?;
         } else if intent.reference.is_some() {
-            let reason = "nobody orders internal transfers between our own wallets, so they have no reference";
-            return ErrorCode::Reference.refuse(reason);
+            return ErrorCode::Reference.refuse(reasons::internal_transfer_has_external_id());
         }
     }
     if let C::RequestTransfer { proposal, .. }

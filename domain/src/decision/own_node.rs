@@ -13,6 +13,7 @@ use crate::{
     WalletId,
     deposit::DepositSeen,
     policy::{GasStation, OwnNode},
+    reasons,
     transfer::{ConfirmedPayment, InternalRequested, Transfer},
     wallet::{ActiveWallet, OutPoint},
 };
@@ -25,7 +26,7 @@ fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode)
     let gas_station = state.policy()?.gas_station.get(&network);
     let node = gas_station.and_then(|gas_station| Some((gas_station, gas_station.node.as_ref()?)));
     node.ok_or_else(|| {
-        let reason = format!("the policy names no node under `gas-station` of {network}");
+        let reason = reasons::lightning_node_not_configured(network);
         Refusal::new(ErrorCode::OwnNode, reason)
     })
 }
@@ -53,8 +54,7 @@ fn headroom_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, 
     let asset = wallet.network.native_asset();
     let policy = state.policy()?;
     let Some(max_balance) = policy.max_balance(id, (wallet.network, wallet.tier), asset) else {
-        return ErrorCode::OwnNode
-            .refuse(format!("the policy has no `max-balance` for wallet {id}"));
+        return ErrorCode::OwnNode.refuse(reasons::lightning_max_balance_missing(id));
     };
     let room = limit.min(max_balance.max).checked_sub(node_balance(state, wallet.network));
     Ok(room.unwrap_or(Amount::ZERO))
@@ -105,10 +105,7 @@ pub(super) fn check_owner(
     if owner == Some(*account) {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(format!(
-        "refills arrive at the wallet's first address, so give it to the institution's account {account} before \
-         anybody else gets one"
-    ))
+    ErrorCode::OwnNode.refuse(reasons::lightning_omnibus_owner_invalid(*account))
 }
 
 /// Refuses a deposit that exceeds the node's room, because a compromised gate could have invented
@@ -146,9 +143,7 @@ pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Re
     {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(format!(
-        "account {account} has spent this deposit, so it can't be reverted: fund the account first"
-    ))
+    ErrorCode::OwnNode.refuse(reasons::lightning_deposit_already_spent(account))
 }
 
 /// Refuses an inflow that exceeds the node's room. Always passes on networks without an own node.
@@ -172,9 +167,9 @@ fn check_inflow(
     if amount <= room {
         return Ok(());
     }
-    ErrorCode::OwnNode.refuse(format!(
-        "the node may get {room} more, not {amount}: if the node itself shows this payment, ask a quorum to raise \
-         the max balance"
+    ErrorCode::OwnNode.refuse(reasons::lightning_inflow_above_limit(
+        network.native_asset().amount(amount),
+        network.native_asset().amount(room),
     ))
 }
 
@@ -190,9 +185,9 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
         if is_refill && intent.network != *network {
             let room = refill_headroom(state, *network, &intent.destination)?;
             if intent.account != gas_station.account || intent.amount > room {
-                return ErrorCode::OwnNode.refuse(format!(
-                    "the node may get {room} more, and only from the institution's account {}",
-                    gas_station.account
+                return ErrorCode::OwnNode.refuse(reasons::lightning_refill_not_permitted(
+                    intent.asset.amount(room),
+                    gas_station.account,
                 ));
             }
         } else if intent.account == gas_station.account && intent.network != *network {
@@ -227,8 +222,9 @@ fn check_covered(
     let available = state.active_account(account)?.available();
     let must_keep = node_balance(state, network);
     if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
-        return ErrorCode::OwnNode.refuse(format!(
-            "account {account} must keep {must_keep}, because its node has as much"
+        return ErrorCode::OwnNode.refuse(reasons::lightning_cover_required(
+            account,
+            network.native_asset().amount(must_keep),
         ));
     }
     Ok(())
@@ -265,12 +261,10 @@ pub(super) fn check_internal_transfer(
     let InternalRequested { intent, internal } = requested;
     if internal.to != intent.wallet || internal.from != AddressPath::OMNIBUS || intent.subtract_fee
     {
-        let reason = "a channel belongs to the wallet's own node, and its fee is added";
-        return ErrorCode::OwnNode.refuse(reason);
+        return ErrorCode::OwnNode.refuse(reasons::channel_transfer_invalid());
     }
     if is_channel(&intent.destination) != intent.amount.is_zero() {
-        return ErrorCode::OwnNode
-            .refuse("a channel is opened with an amount, and closed without one");
+        return ErrorCode::OwnNode.refuse(reasons::channel_amount_invalid());
     }
     check_peer(state, intent)
 }
@@ -282,9 +276,7 @@ pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> 
         return Ok(());
     }
     let peer = &intent.destination;
-    let reason =
-        format!("the policy names no peer {peer} under `gas-station` of {}", intent.network);
-    ErrorCode::OwnNode.refuse(reason)
+    ErrorCode::OwnNode.refuse(reasons::channel_peer_not_allowed(peer, intent.network))
 }
 
 /// Whether the destination is a node's public key. No Bitcoin address starts with `0`.

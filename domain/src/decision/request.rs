@@ -18,6 +18,7 @@ use crate::{
     governance::Role,
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
+    reasons,
     transfer::{self, Requested, TransferRequest},
     usage::LateRequests,
     wallet::destination_successor,
@@ -56,10 +57,7 @@ fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     if waiting.len() < MAX_WAITING || waiting.range(ids).count() < MAX_WAITING {
         return Ok(());
     }
-    let reason = format!(
-        "{MAX_WAITING} transfers of client {client} wait for an approval: approve or cancel some first"
-    );
-    ErrorCode::CountLimit.refuse(reason)
+    ErrorCode::CountLimit.refuse(reasons::pending_transfer_limit_reached(client, MAX_WAITING))
 }
 
 /// Validates a withdrawal or refill, evaluates the policy, and records the request with the result.
@@ -76,7 +74,7 @@ pub(super) fn record_request(
     let client = state.active_account(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
-        return ErrorCode::InternalTransfer.refuse("a refill can't call a contract");
+        return ErrorCode::InternalTransfer.refuse(reasons::refill_calls_contract());
     }
     calls::check_request(state, intent)?;
     check_token(&governance.policy, intent)?;
@@ -87,7 +85,7 @@ pub(super) fn record_request(
     check_payment_request(state, intent, now)?;
     own_node::check_payment(state, intent)?;
     if intent.max_fee.is_zero() {
-        return ErrorCode::MaxFee.refuse("the max fee is 0, but every network takes a fee");
+        return ErrorCode::MaxFee.refuse(reasons::max_fee_zero());
     }
     // The destination must receive something even at the max fee.
     intent.amount_after_fee(intent.max_fee)?;
@@ -141,7 +139,10 @@ pub(super) fn transfer_subject(
     let is_wildcard = listed.is_some_and(|destination| destination.address.is_any());
     let label = if is_wildcard { successor_address().or(label) } else { label };
     let known_as = own_wallet.or(label).or_else(successor_address).ok_or_else(|| {
-        Refusal::new(ErrorCode::DestinationAllowlist, "the destination is not on the allowlist")
+        Refusal::new(
+            ErrorCode::DestinationAllowlist,
+            reasons::destination_has_no_allowlist_entry(&intent.destination),
+        )
     })?;
     let listed_since = governance
         .destinations_since
@@ -167,8 +168,8 @@ fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Resul
         wallet.check_not_rotated()?;
     }
     if !intent.is_on(wallet.network) {
-        let reason = format!("wallet {} is on {}", intent.wallet, wallet.network);
-        return ErrorCode::WalletState.refuse(reason);
+        return ErrorCode::WalletState
+            .refuse(reasons::wallet_on_other_network(intent.wallet, wallet.network));
     }
     Ok(())
 }
@@ -183,28 +184,22 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
             return Ok(());
         }
         if own_node::is_node(&intent.destination) {
-            let reason = "a node is paid by an invoice: without one, this would open a channel";
-            return ErrorCode::PaymentRequest.refuse(reason);
+            return ErrorCode::PaymentRequest.refuse(reasons::invoice_required());
         }
         let policy = state.policy()?;
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| !destination.address.is_any()) {
             return Ok(());
         }
-        let reason = "everybody can be paid by an invoice: other destinations must be on the allowlist \
-                       themselves";
-        return ErrorCode::DestinationAllowlist.refuse(reason);
+        return ErrorCode::DestinationAllowlist
+            .refuse(reasons::allowlist_wildcard_requires_invoice());
     };
     request.check(intent.network, now)?;
     if let Some(other) = state.payment_requests.get(&request.id) {
-        let reason = format!(
-            "transfer {other} pays this invoice already: ask the payee for a new one to pay again"
-        );
-        return ErrorCode::PaymentRequest.refuse(reason);
+        return ErrorCode::PaymentRequest.refuse(reasons::invoice_already_used(*other));
     }
     if intent.subtract_fee {
-        let reason = "an invoice names what arrives, so the fee can't come out of the amount";
-        return ErrorCode::PaymentRequest.refuse(reason);
+        return ErrorCode::PaymentRequest.refuse(reasons::invoice_fee_subtracted());
     }
     Ok(())
 }
@@ -215,8 +210,7 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let contract = policy.tokens.get(intent.asset).map(|token| token.id.contract().as_str());
     let to = intent.destination.as_str();
     if intent.call.is_none() && contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
-        let reason = "the destination is the token's own contract, where tokens are lost";
-        return ErrorCode::DestinationRejects.refuse(reason);
+        return ErrorCode::DestinationRejects.refuse(reasons::destination_is_token_contract());
     }
     Ok(())
 }
@@ -236,13 +230,12 @@ fn check_fee_account(
         if fee_account == intent.account {
             return Ok(());
         }
-        return ErrorCode::FeeAccount
-            .refuse("a native asset and its fee must come from the same account");
+        return ErrorCode::FeeAccount.refuse(reasons::fee_account_must_be_payer());
     }
     let account = state.active_account(fee_account)?;
     if account.asset != network.native_asset() {
         return ErrorCode::FeeAccount
-            .refuse(format!("fees on {network} are not paid in {}", account.asset));
+            .refuse(reasons::fee_account_wrong_asset(network, account.asset));
     }
     let is_gas_station = policy
         .gas_station
@@ -251,10 +244,7 @@ fn check_fee_account(
     if account.client == client || is_gas_station {
         return Ok(());
     }
-    ErrorCode::FeeAccount.refuse(format!(
-        "account {fee_account} belongs to another client: use one of the same client, or the one \
-         that the policy names as the gas station of {network}"
-    ))
+    ErrorCode::FeeAccount.refuse(reasons::fee_account_of_other_client(fee_account, network))
 }
 
 /// Evaluates `policy` for a transfer against the current state.
@@ -322,8 +312,7 @@ fn recorded_input<'a>(
 ) -> Result<RequestInput<'a>, Refusal> {
     let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
     else {
-        return ErrorCode::InternalTransfer
-            .refuse("the policy has no rules for internal transfers");
+        return ErrorCode::InternalTransfer.refuse(reasons::internal_transfer_outside_policy());
     };
     let refills = refilled_wallet(request);
     Ok(RequestInput { intent, refills, initiator, client, at, priced: request.priced.as_ref() })

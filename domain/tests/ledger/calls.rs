@@ -385,10 +385,7 @@ fn the_server_cannot_change_a_grant() {
     let mut plain_transfer = honest.clone();
     plain_transfer.internal.allows = None;
     let refusal = ledger.execute(Command::RequestInternalTransfer(plain_transfer)).unwrap_err();
-    assert_eq!(
-        refusal.reason.to_string(),
-        "only the internal transfers of an allowance call a contract"
-    );
+    assert_eq!(refusal.reason.code(), "internal_transfer_calls_contract");
 }
 
 #[test]

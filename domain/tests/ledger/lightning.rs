@@ -33,6 +33,7 @@ use strongroom_domain::{
         RuleEffect, Scope, Velocity, VelocityLimit,
     },
     proposal::{CreditDiscrepancy, Subject},
+    reasons,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
     transfer::{AttemptAuthorized, AttemptsExpired, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Funds, Rotation, Tier},
@@ -625,10 +626,10 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
         let again = request_transfer(ledger, n, invoiced(ledger, n, 3_600));
         let refusal = ledger.clone().execute(again).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::PaymentRequest, "{refusal}");
-        refusal.reason.to_string()
+        refusal.reason
     };
     ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
-    assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");
+    assert_eq!(refusal(&ledger, 3), reasons::invoice_already_used(transfer(2)));
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(2), user: INITIATOR })
         .unwrap();
@@ -636,7 +637,11 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
     carry_out(&mut ledger, 3, 50_000, None);
     assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (249_600, 349_600));
-    assert!(refusal(&ledger, 4).contains(&transfer(3).to_string()), "also after it was paid");
+    assert_eq!(
+        refusal(&ledger, 4),
+        reasons::invoice_already_used(transfer(3)),
+        "also after it was paid"
+    );
 }
 
 /// The invoice outlives its pruned transfer, and must still not be paid twice.

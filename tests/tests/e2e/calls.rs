@@ -375,7 +375,7 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     contracts.assert_refused(&whole_mint, "destination-rejects", "not the issuer");
     let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
-    contracts.assert_refused(&wrap, "call-invalid", "a wallet of its own");
+    contracts.assert_refused(&wrap, "call-invalid", "call_requires_omnibus_owner");
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
     contracts.assert_refused(&payment, "destination-allowlist", "only for function calls");
     let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");

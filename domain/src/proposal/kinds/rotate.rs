@@ -20,10 +20,11 @@ impl ProposalAction for Rotation {
         if budget.left(fee_total) >= max_fee {
             return Ok(());
         }
-        let reason = format!(
-            "a total of {fee_total} for all rotation transfers doesn't cover the {} that earlier ones were \
-             authorized to cost, and {max_fee} for another one",
-            budget.authorized()
+        let native = state.active_wallet(self.wallet)?.network.native_asset();
+        let reason = reasons::rotation_budget_too_low(
+            native.amount(fee_total),
+            native.amount(budget.authorized()),
+            native.amount(max_fee),
         );
         ErrorCode::RotationInvalid.refuse(reason)
     }
@@ -64,35 +65,33 @@ impl ProposalAction for Rotation {
 fn check_fees(state: &State, rotation: &Rotation, wallet: &ActiveWallet) -> Result<(), Refusal> {
     let account = state.active_account(rotation.fee_account)?;
     if account.asset != wallet.network.native_asset() {
-        let reason = format!("fees on {} are not paid in {}", wallet.network, account.asset);
-        return ErrorCode::RotationInvalid.refuse(reason);
+        return ErrorCode::RotationInvalid
+            .refuse(reasons::fee_account_wrong_asset(wallet.network, account.asset));
     }
     if rotation.max_fee.is_zero() {
-        return ErrorCode::RotationInvalid
-            .refuse("the max fee is 0, but every network takes a fee");
+        return ErrorCode::RotationInvalid.refuse(reasons::max_fee_zero());
     }
     Ok(())
 }
 
 /// Checks that the successor can receive the wallet's funds, and that the fees can be paid.
 fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
-    let refuse = |reason: String| ErrorCode::RotationInvalid.refuse(reason);
+    let refuse = |reason| ErrorCode::RotationInvalid.refuse(reason);
     let Rotation { wallet, successor, .. } = *rotation;
     if wallet == successor {
-        return refuse("a wallet can't be its own successor".to_owned());
+        return refuse(reasons::rotation_to_same_wallet());
     }
     let old = state.active_wallet(wallet)?;
     let new = state.active_wallet(successor)?;
     if old.network.has_own_node() {
-        let reason = "no rotation transfer can move what our own node has: return it to a wallet on the chain";
-        return refuse(reason.to_owned());
+        return refuse(reasons::rotation_of_lightning_wallet());
     }
     if old.network != new.network {
-        return refuse(format!("wallet {successor} is on {}, not {}", new.network, old.network));
+        return refuse(reasons::successor_on_other_network(successor, new.network, old.network));
     }
     if let Some(further) = &new.rotation {
         let next = further.rotation.successor;
-        return refuse(format!("wallet {successor} was rotated itself: take wallet {next}"));
+        return refuse(reasons::successor_already_rotated(successor, next));
     }
     state.key(new.key).active()?.check_proven()?;
     check_fees(state, rotation, old)

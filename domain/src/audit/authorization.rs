@@ -14,6 +14,7 @@ use crate::{
     key::ActiveKey,
     policy::Quorums,
     proposal::{Approved, Proposal, ProposedTransfer, Subject, Votes},
+    reasons,
     transfer::{AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferRequest},
     usage::LateRequests,
     wallet::ActiveWallet,
@@ -140,12 +141,13 @@ pub(super) fn authorized(
     // Once the log has the attempt's signature, there is no reason to sign it again.
     let Transfer::Signing(attempts) = transfer else { return transfer.wrong_state() };
     if attempts.current.attempt != attempt {
-        return ErrorCode::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
+        return ErrorCode::AttemptState
+            .refuse(reasons::attempt_not_current(attempts.current.attempt, attempt));
     }
     let intent = &request.intent;
     let (active_wallet, key) = check_attempt(state, intent, &attempts.current)?;
     if !active_wallet.funds.is_reserved(id) {
-        return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
+        return ErrorCode::WalletReserved.refuse(reasons::reservation_not_found());
     }
     decision::check_request_frozen(state, request, attempts.returns)?;
     decision::check_released(request, request.delay_s, now)?;
@@ -160,8 +162,7 @@ pub(super) fn authorized(
         // Once a quorum has approved a cancellation, never sign the payment again, even if the
         // server keeps requesting it.
         Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
-            let reason = "its quorum approved a cancellation, so nothing else can be signed";
-            return ErrorCode::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reasons::only_cancellation_signable());
         }
         // Internal transfers have no individual approval. Instead, a quorum has capped their total
         // cost.
@@ -234,7 +235,7 @@ fn check_granted_call(
     // Not `ErrorCode::TransferState`, after which the server would retry forever and block the
     // wallet's nonces.
     if state.transfer(call).request().is_none() {
-        return ErrorCode::SignerQuorum.refuse("its call has ended");
+        return ErrorCode::SignerQuorum.refuse(reasons::allowance_call_ended(call));
     }
     check_member(state, call, now, valid_at)
 }
@@ -261,11 +262,11 @@ fn find_approval(
 ) -> Result<&Votes, Refusal> {
     let proposal = proposal.and_then(|id| state.proposals.get(&id));
     let Some(Proposal::QuorumReached(votes)) = proposal else {
-        return ErrorCode::SignerQuorum.refuse("no quorum has approved it");
+        return ErrorCode::SignerQuorum.refuse(reasons::quorum_approval_missing());
     };
     if valid_at >= votes.opened.approval_ends_at() {
-        let reason = format!("its approval expired at {}", votes.opened.approval_ends_at());
-        return ErrorCode::SignerExpired.refuse(reason);
+        return ErrorCode::SignerExpired
+            .refuse(reasons::quorum_approval_expired(votes.opened.approval_ends_at()));
     }
     check_quorums(state, votes, &votes.opened.quorums)?;
     Ok(votes)
@@ -281,14 +282,13 @@ fn check_approval(
 ) -> Result<u64, Refusal> {
     let votes = find_approval(state, request.proposal, valid_at)?;
     let Subject::Transfer(ProposedTransfer { intent, .. }) = &votes.opened.subject else {
-        return ErrorCode::SignerQuorum.refuse("the quorum approved something else");
+        return ErrorCode::SignerQuorum.refuse(reasons::approval_not_for_transfer());
     };
     if *intent != request.approved() {
-        return ErrorCode::SignerQuorum.refuse("the quorum approved another transfer");
+        return ErrorCode::SignerQuorum.refuse(reasons::approval_intent_mismatch());
     }
     if Some(votes.opened.initiator) != request.initiator {
-        let reason = "the quorum was asked by somebody else than the initiator of the transfer";
-        return ErrorCode::SignerQuorum.refuse(reason);
+        return ErrorCode::SignerQuorum.refuse(reasons::approval_initiator_mismatch());
     }
     decision::check_cleared(state, request, now)?;
     let (quorums, delay_s) = current_requirements(state, request, now)?;
@@ -304,7 +304,7 @@ fn current_requirements(
     now: Timestamp,
 ) -> Result<(Quorums, u64), Refusal> {
     let refused = |refusal: Refusal| {
-        let reason = format!("{}: {}", refusal.code, refusal.reason);
+        let reason = reasons::current_policy_denies(refusal.code, refusal.reason);
         Refusal::new(ErrorCode::SignerPolicy, reason)
     };
     let decided = decision::reevaluate(state, &request.intent, request)?;
@@ -323,7 +323,7 @@ fn receiver<'log>(
 ) -> Result<Option<(&'log ActiveWallet, &'log ActiveKey)>, Refusal> {
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
     let unknown =
-        || Refusal::new(ErrorCode::InternalTransfer, "the receiving wallet is not in the log");
+        || Refusal::new(ErrorCode::InternalTransfer, reasons::receiving_wallet_unknown(wallet));
     let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
     let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {
@@ -355,13 +355,12 @@ pub(super) fn required_delay_by_own_clock(
     }
     let decided = decision::reevaluate_by_own_clock(state, request, arrived_at, late)?;
     let quorums = decided.allowed().map_err(|Refusal { code, reason }| {
-        let reason =
-            format!("the log's dates allow it, this signer's clock doesn't: {code}: {reason}");
+        let reason = reasons::policy_denies_by_signer_clock(code, reason);
         Refusal::new(ErrorCode::SignerClock, reason)
     })?;
     match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::votes) {
         Some(votes) => check_quorums(state, votes, quorums).map(|()| decided.delay_s),
-        None => ErrorCode::SignerQuorum.refuse("no quorum has approved it"),
+        None => ErrorCode::SignerQuorum.refuse(reasons::quorum_approval_missing()),
     }
 }
 
@@ -377,7 +376,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     if request.held()?.iter().all(is_held) {
         Ok(())
     } else {
-        ErrorCode::HoldState.refuse("the account hasn't set aside the amount and the max fee")
+        ErrorCode::HoldState.refuse(reasons::transfer_hold_mismatch())
     }
 }
 
@@ -396,8 +395,8 @@ fn check_quorums(state: &State, votes: &Votes, quorums: &Quorums) -> Result<(), 
         votes.approvals.values().filter(counts).map(|approval| approval.approver).collect();
     if !quorums.satisfied_by(&counted) {
         let valid = quorums.users().intersection(&counted).count();
-        let reason = format!("{valid} approvals count, and {} are needed", quorums.approvals());
-        return ErrorCode::SignerQuorum.refuse(reason);
+        return ErrorCode::SignerQuorum
+            .refuse(reasons::valid_approvals_insufficient(valid, quorums.approvals()));
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ pub use authorization::{AuthorizedMember, SignableAttempt, check_member};
 
 use crate::{
     Command, Corrupt, ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal,
-    State, Stream, Timestamp, TransferId, decide, usage::LateRequests,
+    State, Stream, Timestamp, TransferId, decide, reasons, usage::LateRequests,
 };
 use serde::{Deserialize, Serialize};
 
@@ -63,12 +63,10 @@ pub fn decide_entry(
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
     // Timestamps must not go backwards, because time locks are measured from them.
     if time < state.time {
-        let reason = format!("the entry is dated before the last one, which is of {}", state.time);
-        return ErrorCode::SignerClock.refuse(reason);
+        return ErrorCode::SignerClock.refuse(reasons::entry_time_went_backwards(time, state.time));
     }
     if (state.head.position == Position::START) != matches!(command, Command::Initialize(_)) {
-        return ErrorCode::GovernanceState
-            .refuse("a log begins with its genesis entry, and has only one");
+        return ErrorCode::GovernanceState.refuse(reasons::genesis_entry_misplaced());
     }
     let events = decide(state, command.clone(), time)?;
     if !events.is_empty() {
@@ -110,7 +108,7 @@ impl VerifiedState {
         let events = decide_entry(&self.state, &recorded.command, recorded.time, check_content)
             .map_err(unlawful)?;
         if events.is_empty() || events != recorded.events {
-            let reason = "other events follow from this command";
+            let reason = reasons::entry_events_mismatch();
             return Err(unlawful(Refusal::new(ErrorCode::LogUnlawful, reason)));
         }
         let evolved = self.state.evolve_each(recorded, after_each);

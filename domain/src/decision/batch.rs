@@ -11,8 +11,8 @@
 
 use super::{DecisionResult, Events, decide_on, freeze, holds, payment, signers};
 use crate::{
-    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Refusal, State,
-    Stream, Timestamp, TransferId, cancellation,
+    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Reason, Refusal,
+    State, Stream, Timestamp, TransferId, cancellation,
     governance::SignerConnectivity,
     key::KeyScheme,
     order, reasons,
@@ -26,7 +26,7 @@ use crate::{
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-fn refuse<T>(reason: impl Into<crate::Reason>) -> Result<T, Refusal> {
+fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::TransferState.refuse(reason)
 }
 
@@ -47,24 +47,24 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
         governance.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
     };
     let reason = if !wallet.network.funds().has_utxos() {
-        "its network has no UTXOs"
+        reasons::batch_network_unsupported(wallet.network)
     } else if wallet.tier == Tier::Cold
         || key.plan.protocol.scheme() == KeyScheme::Multisig
         || key.participants.values().any(is_offline)
     {
-        "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
+        reasons::batch_wallet_unsupported(intent.wallet)
     } else if !intent.asset.is_native() || intent.subtract_fee {
-        "it pays a token, or its fee comes out of its amount"
+        reasons::batch_token_or_subtracted_fee()
     } else if request.internal.is_some()
         || state.is_own_address(wallet.network, &intent.destination)
     {
-        "it pays an address of ours"
+        reasons::batch_destination_internal()
     } else if request.batch_role != BatchRole::Alone {
-        "it has been in a batch that nobody signed"
+        reasons::batch_already_attempted()
     } else {
         return Ok(request);
     };
-    refuse(format!("it must be paid alone, because {reason}"))
+    refuse(reason)
 }
 
 /// Builds the event that forms batch `id` from `members`, which must be distinct, batchable and
@@ -76,10 +76,10 @@ pub fn form_batch(
 ) -> Result<BatchFormed, Refusal> {
     let distinct: BTreeSet<_> = members.iter().copied().collect();
     if members.len() > MAX_MEMBERS || distinct.len() != members.len() {
-        return refuse(format!("a batch pays at most {MAX_MEMBERS} transfers, and none twice"));
+        return refuse(reasons::batch_members_invalid(MAX_MEMBERS));
     }
     if *state.transfer(id) != Transfer::Unknown {
-        return ErrorCode::IdTaken.refuse("there is a transfer with this id already");
+        return ErrorCode::IdTaken.refuse(reasons::transfer_already_exists());
     }
     let load = |member: &TransferId| {
         let request = check_batchable(state, *member);
@@ -98,21 +98,21 @@ pub fn form_batch(
 
 /// Builds a batch's intent, as [`BatchFormed::intent`] describes it.
 fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Intent, Refusal> {
-    let Some(first) = members.first() else { return refuse("a batch needs a member") };
+    let Some(first) = members.first() else { return refuse(reasons::batch_empty()) };
     if members.iter().any(|member| member.wallet != first.wallet) {
-        return refuse("all members of a batch must be paid from the same wallet");
+        return refuse(reasons::batch_wallets_differ());
     }
     let change_path = AddressPath { branch: Branch::Change, index: 0 };
     let Some((change, _)) = state.active_wallet(first.wallet)?.address_at(change_path) else {
-        return ErrorCode::WalletState.refuse("the wallet has no change address yet");
+        return ErrorCode::WalletState.refuse(reasons::batch_change_address_missing(first.wallet));
     };
     // A batch has no account of its own, because each member's account pays its share.
-    let nobody = AccountId(Uuid::nil());
+    let no_account = AccountId(Uuid::nil());
     Ok(Intent {
         transfer: id,
         reference: None,
-        account: nobody,
-        fee_account: nobody,
+        account: no_account,
+        fee_account: no_account,
         amount: sum(members.iter().map(|member| member.amount))?,
         max_fee: sum(members.iter().map(|member| member.max_fee))?,
         destination: change.clone(),
@@ -124,7 +124,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
 }
 
 fn sum(mut amounts: impl Iterator<Item = Amount>) -> Result<Amount, Refusal> {
-    let overflow = || Refusal::new(ErrorCode::AmountInvalid, "the batch's sums are above 2^128");
+    let overflow = || Refusal::new(ErrorCode::AmountInvalid, reasons::amount_overflow());
     amounts.try_fold(Amount::ZERO, Amount::checked_add).ok_or_else(overflow)
 }
 
@@ -200,7 +200,7 @@ pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
 
 /// Refuses an operation on a member that must be performed on its batch instead.
 pub(crate) fn refuse_member<T>(batch: TransferId) -> Result<T, Refusal> {
-    refuse(format!("it is paid together with others: ask this of its batch, transfer {batch}"))
+    refuse(reasons::transfer_in_batch(batch))
 }
 
 /// Raises a batch's max fee along with a member's, so that it remains the sum over all members.

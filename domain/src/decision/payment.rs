@@ -40,13 +40,11 @@ fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Ref
     if !are_participants || !are_enough || distinct.len() != attempt.signers.len() {
         let reason = match key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
-                format!("an attempt must name {threshold} different participants of its key")
+                reasons::attempt_signers_invalid(threshold)
             }
-            KeyScheme::Multisig => format!(
-                "an attempt must name different participants of its key, and enough for {threshold} \
-                 signatures together with its {} outside cosigners",
-                key.cosigners.len()
-            ),
+            KeyScheme::Multisig => {
+                reasons::attempt_multisig_signers_invalid(threshold, key.cosigners.len())
+            }
         };
         return ErrorCode::AttemptState.refuse(reason);
     }
@@ -65,8 +63,7 @@ pub(crate) fn check_attempt<'a>(
     let wallet = state.active_wallet(intent.wallet)?;
     let key = state.key(wallet.key).active()?;
     if attempt.key != wallet.key {
-        let reason = format!("the wallet's key is {}, not {}", wallet.key, attempt.key);
-        return ErrorCode::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reasons::attempt_key_mismatch(attempt.key, wallet.key));
     }
     check_signers(attempt, key)?;
     signers::check_trusted(state, &attempt.signers)?;
@@ -84,11 +81,11 @@ pub(crate) fn check_released(
         return Ok(());
     }
     let Some(approved_at) = request.approved_at else {
-        return ErrorCode::TimeLock.refuse("the transfer is not approved");
+        return ErrorCode::TimeLock.refuse(reasons::time_lock_not_started());
     };
     let released_at = approved_at.plus_seconds(delay_s);
     if now < released_at {
-        return ErrorCode::TimeLock.refuse(format!("the transfer waits until {released_at}"));
+        return ErrorCode::TimeLock.refuse(reasons::transfer_time_locked(released_at));
     }
     Ok(())
 }
@@ -159,13 +156,12 @@ pub(super) fn record_partial(
     let cosigner_count = match key.plan.protocol.scheme() {
         KeyScheme::Multisig => key.participants.len().saturating_add(key.cosigners.len()),
         KeyScheme::Threshold | KeyScheme::SingleKey => {
-            let reason = "its wallet has a single key, so there are no cosigners";
-            return ErrorCode::AttemptState.refuse(reason);
+            return ErrorCode::AttemptState.refuse(reasons::partial_signature_without_multisig());
         }
     };
     if !(1..=cosigner_count).contains(&usize::from(partial.place)) {
-        let reason = format!("the wallet has places 1 to {cosigner_count}, not {}", partial.place);
-        return ErrorCode::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState
+            .refuse(reasons::cosigner_position_invalid(partial.place, cosigner_count));
     }
     state.decide_transfer(id, transfer::Command::RecordPartial(partial))
 }
@@ -187,8 +183,7 @@ pub(super) fn confirm(
     // Otherwise a rotation transfer's UTXO could be counted in both the old wallet and its
     // successor.
     if !change.is_empty() && !request.has_change() && !request.is_consolidation() {
-        let reason = "everything that this internal transfer spends goes to its destination: it has no change";
-        return ErrorCode::InternalTransfer.refuse(reason);
+        return ErrorCode::InternalTransfer.refuse(reasons::internal_transfer_has_change());
     }
     let paid = confirmed.paid;
     let fee = confirmed.fee;
@@ -252,8 +247,7 @@ fn check_abstentions(
     let governance = state.governance.in_force()?;
     let key = state.key(attempts.current.key).existing()?;
     if !key.cosigners.is_empty() {
-        let reason = "outside cosigners can't abstain: cancel the transfer instead";
-        return ErrorCode::TransferAbstentions.refuse(reason);
+        return ErrorCode::TransferAbstentions.refuse(reasons::cosigners_cannot_abstain());
     }
     let transfer = attempts.request.intent.transfer;
     let mut missing = attempts.named.clone();
@@ -264,15 +258,12 @@ fn check_abstentions(
             approval_message::verify(&enrollment.identity_key, &text, signature)
         });
         if !is_valid || !missing.remove(signer) {
-            return ErrorCode::TransferAbstentions.refuse(format!(
-                "the abstention of {signer} is invalid or repeated, or no attempt named this signer"
-            ));
+            return ErrorCode::TransferAbstentions.refuse(reasons::abstention_invalid(*signer));
         }
     }
     match missing.first() {
         None => Ok(()),
-        Some(signer) => ErrorCode::TransferAbstentions
-            .refuse(format!("signer {signer} has not abstained, so it may have signed")),
+        Some(signer) => ErrorCode::TransferAbstentions.refuse(reasons::abstention_missing(*signer)),
     }
 }
 
@@ -340,13 +331,12 @@ pub(super) fn fail_on_chain(
     let transfer = state.transfer(id);
     // Refuse on networks where such a failure can't end the transfer. Otherwise a compromised
     // server could withhold a signed transaction, report it as failed and get its hold released.
-    let impossible = match request.intent.network().funds() {
-        FundsModel::Utxo => {
-            Some("on this network a transaction can't fail: it is in a block or it isn't")
+    let network = request.intent.network();
+    let impossible = match network.funds() {
+        FundsModel::Utxo => Some(reasons::on_chain_failure_impossible(network)),
+        FundsModel::AccountWithMarker | FundsModel::NodeBalance => {
+            Some(reasons::on_chain_failure_not_final(network))
         }
-        FundsModel::AccountWithMarker | FundsModel::NodeBalance => Some(
-            "a failed transaction has used nothing on this network, so another one can still pay",
-        ),
         FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry => None,
     };
     if let Some(reason) = impossible {

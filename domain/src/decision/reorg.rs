@@ -8,6 +8,7 @@ use super::{DecisionResult, holds, internal_transfers, observers, own_node};
 use crate::{
     ErrorCode, Refusal, State, TransferId,
     attestation::AttestedFact,
+    reasons,
     transfer::{self, ConfirmedPayment, Transfer},
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
@@ -28,8 +29,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
 /// Restores the wallet's reservation of the UTXOs, or the nonce and balance, that the payment
 /// spent.
 fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> DecisionResult {
-    let not_reserved =
-        || Refusal::new(ErrorCode::WalletReserved, "nothing was set aside for this transfer");
+    let not_reserved = || Refusal::new(ErrorCode::WalletReserved, reasons::reservation_not_found());
     let intent = &payment.attempts.request.intent;
     let confirmed = &payment.confirmed;
     let spent = match payment.spent.clone().ok_or_else(not_reserved)? {

@@ -36,16 +36,15 @@ pub(super) fn authorize_return(
     let (wallet, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_builds(state, &returned.attempt.signers)?;
     if !wallet.funds.is_reserved(id) {
-        return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
+        return ErrorCode::WalletReserved.refuse(reasons::reservation_not_found());
     }
     if matches!(returned.returns, ReturnPurpose::Cpfp { .. }) && !wallet.network.funds().has_utxos()
     {
-        let reason = "on this network a transaction has no change that a child could spend";
-        return ErrorCode::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState.refuse(reasons::cpfp_requires_utxos(wallet.network));
     }
     if matches!(wallet.network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance) {
-        let reason = "on this network nothing cancels a transaction: wait until it has expired";
-        return ErrorCode::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState
+            .refuse(reasons::network_has_no_cancellation(wallet.network));
     }
     let attempts = transfer.attempts();
     let max_cancellation_fee =
@@ -70,9 +69,7 @@ pub(super) fn check_nonce_gap(state: &State, id: TransferId) -> Result<(), Refus
     let Ok(request) = state.request(id) else { return Ok(()) };
     let wallet = state.active_wallet(request.intent.wallet)?;
     if wallet.funds.leaves_gap(id) {
-        let reason =
-            "later transfers wait for its account nonce, so cancel it on its chain instead";
-        return ErrorCode::NonceGap.refuse(reason);
+        return ErrorCode::NonceGap.refuse(reasons::failure_would_leave_nonce_gap());
     }
     Ok(())
 }
@@ -116,8 +113,8 @@ pub(super) fn expire_attempts(
         request.intent.network().funds(),
         FundsModel::AccountWithExpiry | FundsModel::NodeBalance
     ) {
-        let reason = "on this network a transfer ends only if its transactions are canceled";
-        return ErrorCode::TransferState.refuse(reason);
+        return ErrorCode::TransferState
+            .refuse(reasons::network_has_no_expiry(request.intent.network()));
     }
     let events = state.decide_transfer(id, transfer::Command::ExpireAttempts(expired))?;
     observers::check_unpaid(state, transfer)?;
@@ -142,15 +139,13 @@ pub(super) fn add_change(
     let mut outpoints = BTreeSet::new();
     let add = |utxo: Utxo| {
         if transaction != Some(&utxo.outpoint.txid) {
-            let reason = "change must be an output of the transfer's own transaction";
-            return ErrorCode::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reasons::change_from_other_transaction());
         }
         // The wallet aggregate sees only its state before this decision, so it can't detect
         // duplicates. If a reorg had removed a reserved UTXO, the second copy would be free for
         // another transfer to spend.
         if !outpoints.insert(utxo.outpoint.clone()) {
-            let reason = format!("the change has the UTXO {} twice", utxo.outpoint);
-            return ErrorCode::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reasons::change_utxo_duplicated(&utxo.outpoint));
         }
         state.decide_wallet(id, wallet::Command::AddUtxo(utxo))
     };

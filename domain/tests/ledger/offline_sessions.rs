@@ -18,6 +18,7 @@ use strongroom_domain::{
     governance::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
+    reasons,
     signer::{OfflineSessionCompleted, Quarantined, SignerBuild},
     wallet::Tier,
 };
@@ -26,7 +27,8 @@ use strongroom_domain::{
 /// transfer 1.
 fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionCompleted {
     let request = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
-    let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
+    let refusal =
+        Refusal::new(ErrorCode::CustodianRefused, reasons::custodians_declined("unknown payee"));
     signed(OfflineSessionCompleted {
         signer: signer(1),
         number,

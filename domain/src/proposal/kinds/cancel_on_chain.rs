@@ -109,24 +109,20 @@ impl ForeignTransaction {
                 | FundsModel::AccountWithExpiry
                 | FundsModel::NodeBalance,
             ) => {
-                return ErrorCode::TransferState.refuse(
-                    "on this network a payment can still take effect, whatever others do: cancel it without \
-                     their transaction",
-                );
+                return ErrorCode::TransferState
+                    .refuse(reasons::foreign_transaction_cannot_conflict());
             }
             Some(FundsModel::Utxo | FundsModel::AccountWithNonce) | None => {}
         }
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         let txid = self.transaction.as_str();
         if txid.len() != 64 || !txid.bytes().all(is_hex_digit) {
-            return ErrorCode::TransferState
-                .refuse("a transaction's id has 64 lower-case hex digits");
+            return ErrorCode::TransferState.refuse(reasons::foreign_txid_malformed());
         }
         let mut signed =
             transfer.attempts().into_iter().flat_map(|attempts| attempts.complete.values());
         if signed.any(|attempt| attempt.signed.transaction == self.transaction) {
-            return ErrorCode::TransferState
-                .refuse("this transaction is one of the transfer's own");
+            return ErrorCode::TransferState.refuse(reasons::foreign_transaction_is_own());
         }
         Ok(())
     }

@@ -223,7 +223,7 @@ pub(super) fn inherited_quorums(
     id: TransferId,
     default_quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
-    let unknown = || Refusal::new(ErrorCode::TransferState, "there is no such transfer under way");
+    let unknown = || Refusal::new(ErrorCode::TransferState, reasons::transfer_not_in_flight(id));
     let request = state.transfer(id).request().ok_or_else(unknown)?;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let governance = state.governance.in_force()?;

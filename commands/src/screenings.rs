@@ -221,7 +221,7 @@ fn wait(clearing: &ScreeningStatus) -> StateReason {
             let is_for_human = waits
                 .iter()
                 .any(|(check, party)| *party == Party::Human && *check != ScreeningCheck::Lists);
-            (clearing.waiting().unwrap_or_default(), is_for_human)
+            (clearing.waiting().map(String::from).unwrap_or_default(), is_for_human)
         }
         ScreeningStatus::Refused(refusal) => (refusal.to_string(), true),
         ScreeningStatus::Clear => (String::new(), false),

@@ -9,7 +9,10 @@
 pub use crate::reconciliation::Observed;
 use crate::{
     DepositId, DiscrepancyId, ProposalId, Timestamp, TransferId, UserId, WalletId,
-    governance::ServiceAccountSignature, transfer::Transfer,
+    governance::ServiceAccountSignature,
+    reason::{IntoReasonParam, ReasonParam},
+    reasons,
+    transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -109,6 +112,18 @@ impl fmt::Display for AttestedFact {
                 write!(f, "wallet {wallet} holds what epoch {epoch} counts")
             }
         }
+    }
+}
+
+impl IntoReasonParam for AttestedFact {
+    fn into_param(self) -> ReasonParam {
+        ReasonParam::Reason(match self {
+            Self::Deposit(id) => reasons::fact_deposit_confirmed(id),
+            Self::Discrepancy(id) => reasons::fact_surplus_exists(id),
+            Self::Paid(id) => reasons::fact_transfer_paid(id),
+            Self::Unpaid { transfer, attempt } => reasons::fact_transfer_unpaid(transfer, attempt),
+            Self::Reserve { epoch, wallet } => reasons::fact_reserves_held(wallet, epoch),
+        })
     }
 }
 

@@ -16,14 +16,14 @@ use super::{
 use crate::{
     DepositId, ErrorCode, Network, Refusal, State, Stream, account,
     deposit::{self, Deposit, DepositOrigin, DepositSeen},
+    reasons,
     wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
 };
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.origin == DepositOrigin::Discrepancy {
-        return ErrorCode::DepositState
-            .refuse("only a quorum can credit a discrepancy as a deposit");
+        return ErrorCode::DepositState.refuse(reasons::discrepancy_credit_requires_quorum());
     }
     // A server that has lost its scan position rescans old blocks, including for tokens that were
     // admitted since, and a quorum may already have credited those as a discrepancy. A compromised
@@ -35,16 +35,10 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
         && !network.funds().has_utxos()
         && state.reconciliation.would_credit_twice(seen.wallet, seen.asset, height)
     {
-        let reason = "it is part of a discrepancy that a quorum has credited or can credit: \
-                       resolve that, if it is open, to credit the deposit instead";
-        return ErrorCode::DiscrepancyState.refuse(reason);
+        return ErrorCode::DiscrepancyState.refuse(reasons::deposit_covered_by_discrepancy());
     }
     if state.may_have_pruned(id, network, height) {
-        let reason = format!(
-            "deposits in block {height} are forgotten, so this one may have been credited: if the log lacks it, \
-             reconciliation finds a discrepancy"
-        );
-        return ErrorCode::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reasons::deposit_block_pruned(height));
     }
     // A reverted deposit can reappear with any amount and account, so it is checked like a new one.
     if !state.has_deposit_in_block(id) {
@@ -68,9 +62,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
     if is_same || !utxos.gone.contains(&utxo) {
         return Ok(());
     }
-    ErrorCode::DepositState.refuse(format!(
-        "a transfer uses the UTXO {utxo}, so its address and amount can't change: check the chain node"
-    ))
+    ErrorCode::DepositState.refuse(reasons::deposit_utxo_changed(&utxo))
 }
 
 /// Records a deposit, and opens the client's account in its token if necessary.
@@ -80,19 +72,18 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     let wallet = state.active_wallet(seen.wallet)?;
     if id != DepositId::derive(wallet.network, &seen.place) {
-        let reason = "a deposit's id must be derived from its network and place";
-        return ErrorCode::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reasons::deposit_id_mismatch());
     }
     let derived = wallet.addresses.get(&seen.address);
     let owner = derived.and_then(|derived| derived.account);
     let account = owner.map(|owner| credited_account(state, owner, seen.asset)).transpose()?;
     if account != Some(seen.account) {
-        let reason = format!("{} is no deposit address of account {}", seen.address, seen.account);
-        return ErrorCode::AddressState.refuse(reason);
+        return ErrorCode::AddressState
+            .refuse(reasons::deposit_address_mismatch(&seen.address, seen.account));
     }
     if !wallet.network.holds(seen.asset) {
-        let reason = format!("{} isn't an asset of {}", seen.asset, wallet.network);
-        return ErrorCode::DepositState.refuse(reason);
+        return ErrorCode::DepositState
+            .refuse(reasons::deposit_asset_wrong_network(seen.asset, wallet.network));
     }
     check_admitted(state, seen.asset)?;
     if !seen.asset.is_native()
@@ -100,19 +91,16 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
         && seen.place
             != DepositSeen::token_locator(DepositSeen::transaction(&seen.place), seen.asset)
     {
-        let reason = "the place of a token in a UTXO is `<outpoint>#<symbol>`";
-        return ErrorCode::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reasons::deposit_token_locator_invalid());
     }
     if !can_credit(state, seen.account, seen.asset) {
-        let reason = format!("open the client's account in {} first", seen.asset);
-        return ErrorCode::AccountState.refuse(reason);
+        return ErrorCode::AccountState.refuse(reasons::credit_account_missing(seen.asset));
     }
     if seen.amount.is_zero() {
-        return ErrorCode::AmountInvalid.refuse("a deposit can't have the amount 0");
+        return ErrorCode::AmountInvalid.refuse(reasons::deposit_amount_zero());
     }
     if internal_transfers::is_internal_transfer(state, wallet.network, &seen.place) {
-        return ErrorCode::InternalTransfer
-            .refuse("it is an internal transfer, and nobody's deposit");
+        return ErrorCode::InternalTransfer.refuse(reasons::deposit_is_internal_transfer());
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
         Some(owner) => open(state, seen.account, state.active_account(owner)?.client, seen.asset)?,
@@ -125,8 +113,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
 /// deposit.
 pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal> {
     let refusal = |reason| Refusal::new(ErrorCode::DepositState, reason);
-    let deposit = state.deposits.get(&id).ok_or_else(|| refusal("there is no such deposit"))?;
-    let finalized = || refusal("the deposit is finalized: no reorg is expected to undo it");
+    let deposit = state.deposits.get(&id).ok_or_else(|| refusal(reasons::deposit_not_found(id)))?;
+    let finalized = || refusal(reasons::deposit_already_finalized(id));
     deposit.seen().ok_or_else(finalized)
 }
 
@@ -148,7 +136,7 @@ pub(crate) fn record_and_credit(state: &State, seen: &DepositSeen) -> DecisionRe
     let network = state.active_wallet(seen.wallet)?.network;
     let id = DepositId::derive(network, &seen.place);
     if state.deposits.contains_key(&id) {
-        return ErrorCode::DepositState.refuse("there is such a deposit already");
+        return ErrorCode::DepositState.refuse(reasons::deposit_already_recorded(id));
     }
     let required = required_confirmations(state, network)?;
     let recorded = record(state, id, seen.clone())?;
@@ -161,7 +149,7 @@ pub(crate) fn record_and_credit(state: &State, seen: &DepositSeen) -> DecisionRe
 fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusal> {
     let policy = state.policy()?;
     policy.confirmations.get(&network).copied().ok_or_else(|| {
-        let reason = format!("the policy names no confirmations for {network}");
+        let reason = reasons::confirmations_not_configured(network);
         Refusal::new(ErrorCode::PolicyInvalid, reason)
     })
 }
@@ -181,11 +169,8 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
     // A token's contract can report deposits that can't be spent, so stop crediting it while the
     // wallet has a shortfall.
     if !asset.is_native() && state.reconciliation.has_shortfall(wallet, asset) {
-        let reason = format!(
-            "the wallet has less of {asset} on its chain than in the log: that discrepancy must be \
-             resolved first"
-        );
-        return ErrorCode::DiscrepancyState.refuse(reason);
+        return ErrorCode::DiscrepancyState
+            .refuse(reasons::deposit_blocked_by_shortfall(wallet, asset));
     }
     let command = if !active_wallet.network.funds().has_utxos() {
         let path = balance_of(active_wallet, &seen.address)?;
@@ -200,9 +185,12 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
-    seen.place
-        .parse()
-        .map_err(|error: crate::TextError| Refusal::new(ErrorCode::DepositState, error.to_string()))
+    seen.place.parse().map_err(|error: crate::TextError| {
+        Refusal::new(
+            ErrorCode::DepositState,
+            reasons::deposit_outpoint_invalid().with_diagnostic(error),
+        )
+    })
 }
 
 /// Returns the token deposits in the same output as the native asset deposit `native`.

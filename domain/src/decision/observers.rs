@@ -15,6 +15,7 @@ use crate::{
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
     governance::Role,
+    reasons,
     reconciliation::{DiscrepancyKind, Gap, ReconciliationEvent},
     transfer::{Attempts, Transfer, TransferRequest},
 };
@@ -25,30 +26,29 @@ use std::collections::{BTreeMap, BTreeSet};
 /// observer.
 pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) -> DecisionResult {
     let Attestation { facts, signed } = attestation;
-    let invalid = |reason: String| Refusal::new(ErrorCode::AttestationInvalid, reason);
+    let invalid = |reason| Refusal::new(ErrorCode::AttestationInvalid, reason);
     let governance = state.governance.in_force()?;
     let service_account = governance.service_accounts.get(&signed.service_account);
     let Some(observer) =
         service_account.filter(|service_account| service_account.roles.contains(&Role::Observer))
     else {
-        let reason =
-            format!("{} is not a service account with the role observer", signed.service_account);
-        return ErrorCode::RoleMissing.refuse(reason);
+        return ErrorCode::RoleMissing
+            .refuse(reasons::observer_role_required(signed.service_account));
     };
     if facts.len() > MAX_FACTS {
-        return Err(invalid(format!("an attestation has at most {MAX_FACTS} facts")));
+        return Err(invalid(reasons::attestation_too_large(MAX_FACTS)));
     }
     check_time(signed.at, now, ErrorCode::AttestationInvalid)?;
     // The hashes are recomputed from this log, so a signature over a different block, log or policy
     // fails to verify.
     let mut contents = BTreeMap::new();
     for fact in facts {
-        let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
+        let unknown = || invalid(reasons::attested_fact_not_in_log(*fact));
         contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
     }
     let text = approval_message::attestation(governance.log, signed, &contents);
     if !approval_message::verify(&observer.key, &text, &signed.signature) {
-        return Err(invalid("the observer did not sign what the log says now".to_owned()));
+        return Err(invalid(reasons::attestation_signature_invalid()));
     }
     let awaited = facts.iter().copied().filter(|fact| awaits_observer(state, *fact, observer.id));
     Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
@@ -252,12 +252,10 @@ pub fn awaits_observer(state: &State, fact: AttestedFact, observer: UserId) -> b
 
 /// Refuses until enough observers have attested `fact`.
 pub(crate) fn check(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
-    let reason = match missing_observers(state, fact) {
-        0 => return Ok(()),
-        1 => format!("it waits for 1 more observer to see that {fact}"),
-        missing => format!("it waits for {missing} more observers to see that {fact}"),
-    };
-    ErrorCode::ObserversMissing.refuse(reason)
+    match missing_observers(state, fact) {
+        0 => Ok(()),
+        missing => ErrorCode::ObserversMissing.refuse(reasons::attestations_missing(fact, missing)),
+    }
 }
 
 /// Refuses until enough observers have attested that none of the transfer's attempts has paid or
@@ -288,8 +286,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
         && is_from_unrecorded_payment(state, seen)
         && !have_officers_approved(state, fact)
     {
-        let reason = "it comes from an address of ours, and the log has no such payment";
-        return ErrorCode::ObserversMissing.refuse(reason);
+        return ErrorCode::ObserversMissing.refuse(reasons::deposit_from_unrecorded_transfer());
     }
     Ok(())
 }
@@ -315,11 +312,11 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
 /// observers, is not part of a proof of reserves, and has not been confirmed that way already.
 pub(crate) fn check_manual_eligible(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     let reason = if matches!(fact, AttestedFact::Reserve { .. }) {
-        "a proof of reserves counts only what observers have seen"
+        reasons::reserves_require_observers()
     } else if required(state, fact).is_none_or(|observers| observers == 0) {
-        "nothing waits for observers to see this"
+        reasons::attestation_not_required()
     } else if have_officers_approved(state, fact) {
-        "compliance officers have confirmed it already"
+        reasons::fact_already_confirmed()
     } else {
         return Ok(());
     };

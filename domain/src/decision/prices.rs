@@ -7,6 +7,7 @@ use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, Refusal, State, Stream, Timestamp, approval_message,
     price::{Quote, Quoted},
+    reasons,
 };
 
 /// The tolerated clock skew: how far a signed timestamp may be ahead of the server's clock, in
@@ -17,7 +18,7 @@ const MAX_AHEAD_S: u64 = 60;
 /// the newest one until that time.
 pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Result<(), Refusal> {
     if at > now.plus_seconds(MAX_AHEAD_S) {
-        return Err(Refusal::new(code, format!("it is dated {at}, but it is only {now}")));
+        return Err(Refusal::new(code, reasons::signed_in_future(at, now)));
     }
     Ok(())
 }
@@ -26,16 +27,15 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Resu
 pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let Some(source) = &governance.policy.prices else {
-        return ErrorCode::PriceInvalid.refuse("the policy names no source of prices");
+        return ErrorCode::PriceInvalid.refuse(reasons::price_source_not_configured());
     };
     if quoted.currency != source.currency {
-        let reason = format!("prices must be in {}, as the policy says", source.currency);
-        return ErrorCode::PriceInvalid.refuse(reason);
+        return ErrorCode::PriceInvalid.refuse(reasons::price_currency_mismatch(&source.currency));
     }
     check_time(quoted.at, now, ErrorCode::PriceInvalid)?;
     let text = approval_message::price(&Quote::from(&quoted));
     if !approval_message::verify(&source.key, &text, &quoted.signature) {
-        return ErrorCode::PriceInvalid.refuse("the policy's price source did not sign this price");
+        return ErrorCode::PriceInvalid.refuse(reasons::price_signature_invalid());
     }
     decide_on(Stream::Prices, &state.prices, quoted)
 }

@@ -7,6 +7,7 @@ use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, State, Stream,
     governance::Role,
+    reasons,
     reconciliation::{self, DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
 };
 
@@ -15,9 +16,8 @@ use crate::{
 pub(super) fn find(state: &State, discrepancy: DiscrepancyFound) -> DecisionResult {
     let governance = state.governance.in_force()?;
     if !governance.users.contains_key(&discrepancy.owner) {
-        let reason =
-            format!("its owner {} is not in the governance configuration", discrepancy.owner);
-        return ErrorCode::RoleMissing.refuse(reason);
+        return ErrorCode::RoleMissing
+            .refuse(reasons::discrepancy_owner_not_enrolled(discrepancy.owner));
     }
     if let DiscrepancyKind::Balance { wallet, .. } = &discrepancy.kind {
         state.active_wallet(*wallet)?;

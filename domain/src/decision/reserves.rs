@@ -10,6 +10,7 @@ use crate::{
     ErrorCode, ProposalId, State, Stream, Timestamp, UserId,
     attestation::AttestedFact,
     governance::Role,
+    reasons,
     reserves::{Command, Proven, Remark, Remarked},
 };
 
@@ -21,8 +22,7 @@ pub(super) fn record(state: &State, command: Command) -> DecisionResult {
 /// Opens an epoch. `proposal` is the quorum's approval, or `None` if the policy's schedule is due.
 pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> DecisionResult {
     if state.reserves.owed().is_empty() {
-        let reason = "no client is owed anything, so there is nothing to prove";
-        return ErrorCode::ReservesState.refuse(reason);
+        return ErrorCode::ReservesState.refuse(reasons::reserves_no_liabilities());
     }
     record(state, Command::Open(proposal))
 }
@@ -30,13 +30,12 @@ pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> DecisionResul
 /// Opens an epoch if the policy's schedule is due at `now`.
 pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult {
     let Some(every_s) = state.policy()?.reserves_every_s else {
-        let reason = "the policy has no schedule for proofs of reserves: ask its quorum";
-        return ErrorCode::ReservesState.refuse(reason);
+        return ErrorCode::ReservesState.refuse(reasons::reserves_not_scheduled());
     };
     match state.reserves.due_at(every_s) {
         Some(due) if due <= now => open(state, None),
-        Some(due) => ErrorCode::ReservesState.refuse(format!("the next epoch is due at {due}")),
-        None => ErrorCode::ReservesState.refuse("an epoch is open already"),
+        Some(due) => ErrorCode::ReservesState.refuse(reasons::reserves_not_due(due)),
+        None => ErrorCode::ReservesState.refuse(reasons::reserves_in_progress()),
     }
 }
 

@@ -13,11 +13,11 @@ use super::{
     request,
 };
 use crate::{
-    AccountId, Address, DepositId, ErrorCode, ProposalId, Refusal, State, Stream, Timestamp,
-    TransferId, UserId, approval_message,
+    AccountId, Address, DepositId, ErrorCode, ProposalId, Reason, Refusal, State, Stream,
+    Timestamp, TransferId, UserId, approval_message,
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
-    policy::{ArrivedDeposit, Label, Quorums},
+    policy::{ArrivedDeposit, Label, Quorums, TimeSpan},
     proposal::ProposedScreening,
     reasons,
     screening::{
@@ -43,10 +43,9 @@ pub enum ScreeningStatus {
 impl ScreeningStatus {
     /// Describes the pending checks and who must respond to each, or returns `None` if none is
     /// pending.
-    pub fn waiting(&self) -> Option<String> {
+    pub fn waiting(&self) -> Option<Reason> {
         let Self::Waits(waits) = self else { return None };
-        let each = waits.iter().map(|(check, party)| format!("{} ({check})", party.described()));
-        Some(format!("required checks wait for {}", each.collect::<Vec<_>>().join(", ")))
+        Some(pending_reason(waits))
     }
 
     /// Adds a pending check, unless the status is already a refusal.
@@ -66,11 +65,20 @@ impl ScreeningStatus {
         match self {
             Self::Clear => Ok(()),
             Self::Refused(refusal) => Err(refusal),
-            Self::Waits(_) => {
-                ErrorCode::ScreeningMissing.refuse(self.waiting().unwrap_or_default())
-            }
+            Self::Waits(waits) => ErrorCode::ScreeningMissing.refuse(pending_reason(&waits)),
         }
     }
+}
+
+/// Lists the pending checks, each with the party that must respond.
+fn pending_reason(waits: &BTreeMap<ScreeningCheck, Party>) -> Reason {
+    let checks = waits.iter().map(|(check, party)| match party {
+        Party::Service => reasons::check_awaits_service(check),
+        Party::Counterparty => reasons::check_awaits_counterparty(check),
+        Party::Client => reasons::check_awaits_client(check),
+        Party::Human => reasons::check_awaits_officers(check),
+    });
+    reasons::screening_pending(checks.collect())
 }
 
 /// Verifies and records a result that the compliance server signed.
@@ -81,16 +89,16 @@ pub(super) fn record_result(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &result.author else {
-        return ErrorCode::ScreeningInvalid.refuse("compliance officers decide through a proposal");
+        return ErrorCode::ScreeningInvalid.refuse(reasons::compliance_proposal_required());
     };
     if result.check == ScreeningCheck::Lists {
-        return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
+        return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_for_lists());
     }
     if matches!(result.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not results");
+        return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_for_observers());
     }
     if *until <= signed.at {
-        return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
+        return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_never_valid());
     }
     check_time(signed.at, now, ErrorCode::ScreeningInvalid)?;
     governance
@@ -105,24 +113,25 @@ pub(super) fn record_result(
 fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Result<(), Refusal> {
     let is_address = matches!(result.about, ScreeningSubject::Address { .. });
     let needs_proof = is_address && result.verdict == ScreeningVerdict::Clear;
-    let refuse = |reason: String| ErrorCode::ScreeningInvalid.refuse(reason);
+    let refuse = |reason| ErrorCode::ScreeningInvalid.refuse(reason);
     let proof = match &result.proof {
         Some(proof) if needs_proof && result.check == ScreeningCheck::Ownership => proof,
         Some(_) => {
-            return refuse("only the check `ownership` of an address has a proof".to_owned());
+            return refuse(reasons::ownership_proof_unexpected());
         }
         None if needs_proof && result.check == ScreeningCheck::Ownership => {
-            return refuse("the client must prove that the address is their own".to_owned());
+            return refuse(reasons::ownership_proof_required());
         }
         None => return Ok(()),
     };
     let rules = state.policy()?.compliance.as_ref().and_then(|rules| rules.travel_rule.as_ref());
     let days = rules.map_or(0, |rules| rules.proof_days);
-    let until = proof.at().plus_seconds(u64::from(days).saturating_mul(86_400));
+    let validity = TimeSpan(u64::from(days).saturating_mul(86_400));
+    let until = proof.at().plus_seconds(validity.0);
     if proof.at() <= now && now < until {
         return Ok(());
     }
-    refuse(format!("the proof is of {}, and counts for {days} days", proof.at()))
+    refuse(reasons::ownership_proof_not_current(proof.at(), validity))
 }
 
 /// Records the compliance server's signed update of a sanctions list. From this entry on, the
@@ -158,17 +167,18 @@ fn record(state: &State, result: ScreeningResult) -> DecisionResult {
 /// Refuses if the transfer or deposit is unknown, has ended, or is an internal transfer, which is
 /// never screened.
 fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
-    let is_open = match about {
-        ScreeningSubject::Transfer(id) => {
-            state.request(*id).is_ok_and(|request| request.internal.is_none())
+    let is_withdrawal = |id| state.request(id).is_ok_and(|request| request.internal.is_none());
+    let reason = match *about {
+        ScreeningSubject::Transfer(id) if !is_withdrawal(id) => {
+            reasons::transfer_not_screenable(id)
         }
-        ScreeningSubject::Deposit(id) => state.deposit(*id).is_waiting(),
-        ScreeningSubject::Address { .. } => true,
+        ScreeningSubject::Deposit(id) if !state.deposit(id).is_waiting() => {
+            reasons::deposit_not_screenable(id)
+        }
+        ScreeningSubject::Transfer(_)
+        | ScreeningSubject::Deposit(_)
+        | ScreeningSubject::Address { .. } => return Ok(()),
     };
-    if is_open {
-        return Ok(());
-    }
-    let reason = format!("{about} needs no screening: it doesn't exist, or is over");
     ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
@@ -203,7 +213,7 @@ fn status_of(
         {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
             Some(newest) if newest.verdict == ScreeningVerdict::Refuse => {
-                let reason = format!("compliance refuses it ({check})");
+                let reason = reasons::screening_check_failed(check);
                 return ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason));
             }
             // An expired result must be renewed by the compliance server.
@@ -260,7 +270,7 @@ fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label
 /// Refuses an address that is on a required sanctions list. No approval can override this.
 pub(crate) fn check_not_sanctioned(state: &State, address: &Address) -> Result<(), Refusal> {
     let Some(list) = list_with(state, address)? else { return Ok(()) };
-    ErrorCode::DestinationListed.refuse(format!("{address} is on the list {list}"))
+    ErrorCode::DestinationListed.refuse(reasons::address_sanctioned(address, list))
 }
 
 /// Whether every sanctions list that the policy requires is fresh enough at `now`.
@@ -295,7 +305,7 @@ fn deposit_status(
     // A deposit that was once held may already have been returned. A compromised server could
     // report a reorg, and then report the deposit again to have the client credited.
     if state.accounts.contains_key(&AccountId::held(id)) {
-        let reason = "it was held before a reorg: propose to hold it again";
+        let reason = reasons::deposit_held_before_reorg();
         return Ok(ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason)));
     }
     let about = ScreeningSubject::Deposit(id);
@@ -460,7 +470,7 @@ pub fn permanent_refusal(state: &State, id: TransferId) -> Result<Option<Refusal
 /// Ends a transfer that has an [`permanent_refusal`], and releases its holds.
 pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { code, reason }) = permanent_refusal(state, id)? else {
-        return ErrorCode::TransferState.refuse("nothing forbids the transfer");
+        return ErrorCode::TransferState.refuse(reasons::transfer_has_no_refusal());
     };
     let refused = Refused { code, reason: reason.clone() };
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
@@ -474,7 +484,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
         return transfer.wrong_state();
     };
     if now < until {
-        return ErrorCode::TransferState.refuse(format!("it can be cleared until {until}"));
+        return ErrorCode::TransferState.refuse(reasons::screening_deadline_not_reached(until));
     }
     payment::end(state, id, transfer::Command::Expire, &reasons::not_screened_in_time())
 }
@@ -498,20 +508,16 @@ pub(crate) fn check_proposed(
 ) -> Result<(), Refusal> {
     check_open(state, about)?;
     let reason = match (about, check) {
-        (ScreeningSubject::Address { .. }, _) => {
-            "officers clear one transfer or deposit, not an address"
-        }
-        (_, ScreeningCheck::Observers(_)) => {
-            "to stand in for observers, propose `confirm-on-chain`"
-        }
+        (ScreeningSubject::Address { .. }, _) => reasons::manual_screening_of_address(),
+        (_, ScreeningCheck::Observers(_)) => reasons::manual_screening_of_observers(),
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
-            "nobody can clear a listed destination"
+            reasons::sanctions_not_overridable()
         }
         // Otherwise the result would also cover source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !needs_sender_review(state, deposits::seen(state, *id)?)? =>
         {
-            "no list names its source addresses"
+            reasons::deposit_sources_not_sanctioned()
         }
         (ScreeningSubject::Transfer(_) | ScreeningSubject::Deposit(_), _) => return Ok(()),
     };
@@ -557,8 +563,7 @@ pub(crate) fn check_same_quorums(
     if quorums(state, &ScreeningSubject::Deposit(id), opened_quorums.clone())? == *opened_quorums {
         return Ok(());
     }
-    let reason = "others must decide about this deposit since its sender was listed: ask them";
-    ErrorCode::ScreeningInvalid.refuse(reason)
+    ErrorCode::ScreeningInvalid.refuse(reasons::deposit_quorum_changed())
 }
 
 /// Records a check as cleared by the compliance officers who approved `proposal`.

@@ -38,6 +38,7 @@ use strongroom_domain::{
     missing_observers,
     policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
     proposal::{ConfirmOnChain, CreditDiscrepancy, HoldDeposit},
+    reasons,
     reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
     screening::{ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict},
@@ -584,7 +585,7 @@ fn an_attestation_has_a_limited_number_of_facts() {
     let facts = (0..).map(unpaid).take(MAX_FACTS + 1).collect();
     let too_long = Attestation { facts, signed: unsigned(FIRST, ledger.now) };
     let refusal = ledger.execute(Command::Observe(too_long)).unwrap_err();
-    assert!(refusal.reason.contains("at most 1000 facts"), "{refusal}");
+    assert_eq!(refusal.reason, reasons::attestation_too_large(1_000));
 }
 
 #[test]
@@ -716,7 +717,7 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     let deposit = observe_own_payment(&mut ledger);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
-    assert!(refusal.reason.contains("an address of ours"), "{refusal}");
+    assert_eq!(refusal.reason, reasons::deposit_from_unrecorded_transfer());
     ledger.execute(propose_confirmation(&ledger, AttestedFact::Deposit(deposit))).unwrap();
     let text = ledger.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");

@@ -23,6 +23,7 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedScreening, Subject},
+    reasons,
     screening::{
         Party, ScreeningAuthor, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
@@ -161,9 +162,8 @@ fn approval_starts_only_once_every_check_is_clear() {
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     let waiting =
         strongroom_domain::screening_status(&ledger.state, &about(1), ledger.now).unwrap();
-    let waiting = waiting.waiting().unwrap();
-    assert!(waiting.contains("screening service (service:trm)"), "{waiting}");
-    assert!(!waiting.contains("travel-rule"), "{waiting}");
+    let pending = vec![reasons::check_awaits_service(&"service:trm".parse().unwrap())];
+    assert_eq!(waiting.waiting(), Some(reasons::screening_pending(pending)));
 }
 
 #[test]

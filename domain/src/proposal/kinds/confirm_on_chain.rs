@@ -40,8 +40,7 @@ impl ProposalAction for ConfirmOnChain {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         observers::check_manual_eligible(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
-            let reason = "the log says something else about it now: propose it again";
-            return ErrorCode::AttestationInvalid.refuse(reason);
+            return ErrorCode::AttestationInvalid.refuse(reasons::attested_fact_changed());
         }
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }

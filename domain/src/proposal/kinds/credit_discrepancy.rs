@@ -27,7 +27,7 @@ impl ProposalAction for CreditDiscrepancy {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { discrepancy, amount } = *self;
         let unknown_owner = || {
-            let reason = "it can't be credited, because no single address says whose it is";
+            let reason = reasons::surplus_owner_unknown();
             Refusal::new(ErrorCode::DiscrepancyState, reason)
         };
         let surplus = state.reconciliation.surplus(discrepancy, amount)?;
@@ -41,8 +41,7 @@ impl ProposalAction for CreditDiscrepancy {
         let owner = derived.and_then(|derived| derived.account).ok_or_else(unknown_owner)?;
         let account = credited_account(state, owner, asset)?;
         if !state.accounts.contains_key(&account) {
-            let reason = format!("open the client's account in {asset} first");
-            return ErrorCode::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reasons::credit_account_missing(asset));
         }
         observers::check(state, AttestedFact::Discrepancy(discrepancy))?;
         let seen = DepositSeen {

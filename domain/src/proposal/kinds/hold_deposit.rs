@@ -43,7 +43,7 @@ impl ProposalAction for HoldDeposit {
         if is_held {
             return Ok(());
         }
-        ErrorCode::DepositState.refuse("only a deposit that waits for compliance can be held")
+        ErrorCode::DepositState.refuse(reasons::deposit_not_pending_screening())
     }
 
     /// If the deposit is already held, only its destination changes.
@@ -58,17 +58,14 @@ impl ProposalAction for HoldDeposit {
         };
         // Spending a UTXO's native asset also spends its tokens, so they must be decided first.
         if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
-            let reason = format!("decide first about deposit {token}, a token in the same output");
-            return ErrorCode::DepositState.refuse(reason);
+            return ErrorCode::DepositState.refuse(reasons::token_deposit_undecided(*token));
         }
         let client = state.active_account(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg, the account already exists, and the deposit may have reappeared in another
         // asset.
         if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
-            let reason =
-                "the deposit was held in another asset before a reorg: check the chain node";
-            return ErrorCode::DepositState.refuse(reason);
+            return ErrorCode::DepositState.refuse(reasons::held_deposit_asset_changed());
         }
         let open = account::Command::Open { client, asset };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
@@ -112,7 +109,12 @@ fn decide_sequence(
     for command in commands {
         for event in account.decide(command)? {
             let applied = account.evolve(&event, state.time);
-            applied.map_err(|error| Refusal::new(ErrorCode::AccountState, error.to_string()))?;
+            applied.map_err(|error| {
+                Refusal::new(
+                    ErrorCode::AccountState,
+                    reasons::held_account_inconsistent(id).with_diagnostic(error),
+                )
+            })?;
             events = events.and(Events::one(Stream::Account(id), event));
         }
     }

@@ -18,11 +18,8 @@ impl ProposalAction for UserChange {
         // The secret for a proof of reserves is derived from the log's key, so the key must not
         // change while a proof is open.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
-            let reason = format!(
-                "proof of reserves {} is open: seal or abort it before the log's keys change",
-                epoch.number
-            );
-            return ErrorCode::ReservesState.refuse(reason);
+            return ErrorCode::ReservesState
+                .refuse(reasons::log_keys_in_use_by_reserves(epoch.number));
         }
         let changed = UsersChanged { proposal: approved.id, change: self.clone() };
         state.decide_governance(Command::ChangeUsers(changed))

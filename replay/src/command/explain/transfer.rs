@@ -4,8 +4,8 @@
 use super::{ChapterTitle, Fact, Narrator, Story, SubjectState, payment::PaymentNarrator};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
-    Txid,
+    Command, Event, FreezeId, Head, Intent, ProposalId, ReasonRenderer, RecordedEvent, State,
+    Stream, TransferId, Txid,
     approval_message::{self, ListedProposal, ProposalContext, Vote},
     freeze::FreezeEvent,
     proposal::{Opened, ProposalEvent, Subject, Votes},
@@ -81,6 +81,7 @@ impl Story for TransferStory {
         let clearing =
             screening_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
         let waiting = clearing.and_then(|clearing| clearing.waiting());
+        let waiting = waiting.map(|reason| ReasonRenderer::new(state).summary(&reason));
         Some(SubjectState { state: self.state?, label: None, waiting })
     }
 }

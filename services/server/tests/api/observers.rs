@@ -133,7 +133,7 @@ async fn a_deposit_is_credited_after_an_attestation() {
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
-    deposit.until(&server, &eve, "state_reason", "waits for 1 more observer").await;
+    deposit.until(&server, &eve, "state_reason", "1 more required").await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
     assert_eq!(observers, json!([{ "service_account": OBSERVER, "last_entry_at": null }]));
 
@@ -161,7 +161,10 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
     by_auditor.is_problem(403, "refused/role-missing");
     let observer = server.service_account(OBSERVER, SEED);
     let forged = deposit.attestation(SEED + 1);
-    assert_refused(observer.post("/api/v1/attestations", "k", &forged).await, "did not sign");
+    assert_refused(
+        observer.post("/api/v1/attestations", "k", &forged).await,
+        "observer's signature",
+    );
     deposit.until(&server, &eve, "state", "pending-screening").await;
     server.stop().await;
 }
@@ -180,7 +183,7 @@ async fn the_longest_attestation_reaches_the_rules() {
     let body = json!({ "attestation": { "facts": facts, "signed": signed } });
     let response =
         server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
-    assert_refused(response, "the log doesn't say");
+    assert_refused(response, "the log doesn't record");
     server.stop().await;
 }
 

@@ -154,7 +154,7 @@ impl Depositor {
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
         self.await_deposits(strongroom, "pending-screening", |page| {
             let reason = page["items"][0]["state_reason"].as_str();
-            reason.is_some_and(|reason| reason.contains("waits for 1 more observer"))
+            reason.is_some_and(|reason| reason.contains("1 more required"))
         });
     }
 

@@ -1,0 +1,60 @@
+//! Reasons for refusing to record, credit or hold a deposit or a surplus.
+
+use crate::{UserId, Network, DepositId, AccountId, wallet::OutPoint, Asset, Address, WalletId};
+
+crate::define_reasons! {
+    discrepancy_credit_requires_quorum() =
+        "crediting a discrepancy as a deposit requires a quorum's approval";
+    deposit_covered_by_discrepancy() =
+        "the deposit is part of a surplus that a quorum has credited or could still credit",
+        next "If that discrepancy is open, resolve it so that the deposit is credited instead";
+    deposit_block_pruned(height: u64) =
+        "the deposits of block {height} have been pruned, so this one may already be credited; if \
+         it isn't, reconciliation will report a surplus";
+    deposit_utxo_changed(utxo: &OutPoint) =
+        "UTXO {utxo} reappeared with a different address or amount after a transfer used it",
+        next "Check the chain node";
+    deposit_id_mismatch() =
+        "a deposit's ID must be derived from its network, txid and index";
+    deposit_address_mismatch(address: &Address, account: AccountId) =
+        "{address} is not a deposit address of account {account}";
+    deposit_asset_wrong_network(asset: Asset, network: Network) =
+        "{asset} is not an asset on {network}";
+    deposit_token_locator_invalid() =
+        "a token deposit in a UTXO must be identified as `<outpoint>#<symbol>`";
+    credit_account_missing(asset: Asset) =
+        "the client has no {asset} account to credit",
+        next "Open the account first";
+    deposit_amount_zero() =
+        "a deposit's amount must be greater than zero";
+    deposit_is_internal_transfer() =
+        "the transaction is an internal transfer, not a deposit";
+    deposit_not_found(deposit: DepositId) =
+        "deposit {deposit} doesn't exist";
+    deposit_already_finalized(deposit: DepositId) =
+        "deposit {deposit} is finalized, so no reorg is expected to revert it";
+    deposit_already_recorded(deposit: DepositId) =
+        "deposit {deposit} is already recorded";
+    confirmations_not_configured(network: Network) =
+        "the policy doesn't specify the required confirmations for {network}",
+        next "Add the network to the policy's `confirmations`";
+    deposit_blocked_by_shortfall(wallet: WalletId, asset: Asset) =
+        "wallet {wallet} has a shortfall in {asset}: the chain shows less than the ledger",
+        next "Resolve that discrepancy first";
+    deposit_outpoint_invalid() =
+        "the deposit's outpoint is malformed";
+    surplus_owner_unknown() =
+        "the surplus can't be credited, because it isn't at a single client's deposit address";
+    discrepancy_owner_not_enrolled(user: UserId) =
+        "the discrepancy's owner, {user}, is not an enrolled user";
+    deposit_not_pending_screening() =
+        "only a deposit that is pending screening can be held";
+    token_deposit_undecided(deposit: DepositId) =
+        "the same UTXO contains the uncredited token deposit {deposit}",
+        next "Clear or hold that deposit first";
+    held_deposit_asset_changed() =
+        "the deposit was held, and reappeared in a different asset after a reorg",
+        next "Check the chain node";
+    held_account_inconsistent(account: AccountId) =
+        "account {account} for the held deposit can't be updated";
+}

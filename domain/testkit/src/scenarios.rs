@@ -200,7 +200,12 @@ impl TestLedger {
 
     /// The command that proposes a multisig key with this many external cosigners, in addition to
     /// the signers in `plan`.
-    pub fn ask_multisig(&self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) -> Command {
+    pub fn multisig_request(
+        &self,
+        plan: CeremonyPlan,
+        cosigners: u8,
+        proposal: ProposalId,
+    ) -> Command {
         let cosigners: Vec<_> = (0..cosigners)
             .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
             .collect();
@@ -214,7 +219,7 @@ impl TestLedger {
     pub fn make_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
         let key = plan.key;
         let signers = plan.participants.clone();
-        self.execute(self.ask_multisig(plan, cosigners, proposal)).unwrap();
+        self.execute(self.multisig_request(plan, cosigners, proposal)).unwrap();
         self.approve(proposal, &[ANN, BEN]);
         for signer in &signers {
             self.execute(round_one(key, *signer)).unwrap();

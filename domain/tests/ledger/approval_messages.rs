@@ -55,7 +55,7 @@ fn the_message_for_an_evidence_report_contains_its_hash() {
 
 /// The amount is above the threshold, so the message also shows the time lock.
 #[test]
-fn a_payment_approval_message_highlights_what_is_unusual() {
+fn a_withdrawal_approval_message_highlights_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, WAITS_ABOVE + 1);
     ledger.execute(request).unwrap();
@@ -72,7 +72,7 @@ fn a_payment_approval_message_highlights_what_is_unusual() {
 /// With `subtract_fee`, the message shows the minimum that arrives. It also flags a destination
 /// that is a contract.
 #[test]
-fn a_payment_approval_message_shows_the_net_amount() {
+fn a_withdrawal_approval_message_shows_the_net_amount() {
     let mut ledger = TestLedger::with_officers();
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, ETH_WALLET, 5_000)
@@ -227,7 +227,7 @@ fn the_approval_messages_for_releases_name_what_was_stopped() {
 }
 
 #[test]
-fn the_approval_messages_about_stuck_payments_name_them() {
+fn the_approval_messages_about_stuck_withdrawals_name_them() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let mut other = ledger.clone();

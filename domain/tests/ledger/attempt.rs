@@ -168,7 +168,7 @@ fn signing_broadcast_and_confirmation_are_ordered_and_idempotent() {
 }
 
 #[test]
-fn only_the_approved_payment_can_confirm() {
+fn only_the_approved_withdrawal_can_confirm() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();

@@ -117,7 +117,7 @@ fn auto_approvers_approve_book_transfers_if_the_policy_names_them() {
 }
 
 #[test]
-fn auto_approvers_do_not_count_towards_governance_quorums() {
+fn auto_approvers_do_not_count_toward_governance_quorums() {
     let mut ledger = ledger_with_auto_approvers();
     let by_auto_approvers = quorums(2, "auto-approvers");
     let theirs = propose_user_change(&ledger, UserChange::ChangeQuorums(by_auto_approvers));

@@ -189,7 +189,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn a_member_has_the_events_of_a_single_payment() {
+fn a_member_has_the_events_of_a_single_withdrawal() {
     let mut ledger = signing();
     ledger.authorized(BATCH, 1).unwrap();
     for step in [sign(BATCH, 1), broadcast(BATCH, 1), confirm_batch(1, 3_000, 500)] {
@@ -219,7 +219,7 @@ fn no_member_pays_more_than_its_max_fee() {
 }
 
 #[test]
-fn only_simple_approved_payments_join() {
+fn only_simple_approved_withdrawals_join() {
     let mut ledger = approved(&[1_000; 2]);
     approve(&mut ledger, 3, Intent { subtract_fee: true, ..intent(3, LTC_WALLET, 5_000) });
     ledger.approve_transfer(4, ETH_WALLET, 1_000);

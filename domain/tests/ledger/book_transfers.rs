@@ -2,18 +2,19 @@
 //! transaction. A book transfer is a proposal, and is posted by its last approval.
 //!
 //! Funds that can't be moved this way are also tested in `cancellations.rs`, `lightning.rs` and
-//! `travel.rs`, and approval by auto-approvers in `auto_approvers.rs`.
+//! `travel_rule.rs`, and approval by auto-approvers in `auto_approvers.rs`.
 
 use crate::{
     commands::seen,
-    forgetting::{pay, wait_until_pruned},
     genesis::*,
     golden::same_text,
     governance::{self, proposal_id},
     institution::governance_with_officers,
     ledger::*,
     names::*,
-    orders, policy, rules, tokens,
+    orders, policy,
+    pruning::{pay, wait_until_pruned},
+    rules, tokens,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -335,7 +336,7 @@ fn a_stricter_policy_applies_to_open_book_transfers() {
 }
 
 #[test]
-fn the_reference_of_a_book_transfer_is_used_once() {
+fn the_external_id_of_a_book_transfer_is_used_once() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("trades", 1_000));
     refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
@@ -347,7 +348,7 @@ fn the_reference_of_a_book_transfer_is_used_once() {
 }
 
 #[test]
-fn a_book_transfers_id_must_be_derived_from_its_reference() {
+fn a_book_transfers_id_must_be_derived_from_its_external_id() {
     let mut ledger = exchange();
     let book_transfer = sale("trades", 1_000);
     let proposal = id_of(&book_transfer);

@@ -168,7 +168,7 @@ fn a_bulk_approval_cannot_be_altered() {
 }
 
 #[test]
-fn a_bulk_approval_covers_1_to_100_distinct_payments() {
+fn a_bulk_approval_covers_1_to_100_distinct_withdrawals() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1; MAX_BULK_APPROVALS + 1]);
     ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);

@@ -7,11 +7,11 @@
 
 use crate::{
     commands::*,
-    forgetting::wait_until_pruned,
     genesis::*,
     ledger::*,
     names::*,
     policy::{enact, propose},
+    pruning::wait_until_pruned,
     rules::{refused_by, tightened},
     tokens::{self, usdc},
 };
@@ -181,7 +181,7 @@ fn freeze_contract(at: &str) -> Command {
 }
 
 #[test]
-fn calls_are_posted_like_payments() {
+fn calls_are_posted_like_withdrawals() {
     let ledger = called();
     let funds = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds;
     assert_eq!(funds.total(usdc()).units(), 600);
@@ -460,7 +460,7 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
 /// Once the grant exists, the contract can take the tokens without the call, so canceling the call
 /// doesn't free the limit.
 #[test]
-fn a_canceled_call_with_an_allowance_still_counts_towards_limits() {
+fn a_canceled_call_with_an_allowance_still_counts_toward_limits() {
     for (mut ledger, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")]
     {
         ledger.execute(cancel_call()).unwrap();

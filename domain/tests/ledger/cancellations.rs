@@ -12,7 +12,7 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, agree, with_observers},
+    observers::{FIRST, SECOND, attest_by, with_observers},
     stuck::{
         authorize_return, cancel_on_chain, canceled, change, confirm_attempt, pay,
         propose_and_approve, sign, transaction_id, undo,
@@ -38,7 +38,7 @@ fn other_deposit() -> String {
 
 /// A ledger in which payment 1, funded by a UTXO of 600 000, was canceled for a fee of 800 (900
 /// authorized). The remainder is in the first output of `transaction_id(1, 2)`.
-fn canceled_payment_of(amount: u128) -> TestLedger {
+fn canceled_withdrawal_of(amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, amount);
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
@@ -66,8 +66,8 @@ fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
 
 /// Each payment must spend the previous one's change, until the canceled amount has been paid out.
 #[test]
-fn later_payments_must_spend_the_cancellations_output() {
-    let mut ledger = canceled_payment_of(2_500);
+fn later_withdrawals_must_spend_the_cancellations_output() {
+    let mut ledger = canceled_withdrawal_of(2_500);
     let mut required_txid = transaction_id(1, 2);
     for n in 2..=3 {
         ledger.approve_transfer(n, LTC_WALLET, 1_000);
@@ -81,11 +81,11 @@ fn later_payments_must_spend_the_cancellations_output() {
 }
 
 #[test]
-fn later_payments_must_spend_the_replacement_of_a_reverted_payment() {
+fn later_withdrawals_must_spend_the_replacement_of_a_reverted_withdrawal() {
     // Payment 2 is reverted by a reorg, then either fee-bumped or canceled. That leaves 1 500 or
     // all 2 500 restricted, which takes one or two more payments of 1 000.
     for (is_canceled, payments) in [(false, 1), (true, 2)] {
-        let mut ledger = canceled_payment_of(2_500);
+        let mut ledger = canceled_withdrawal_of(2_500);
         ledger.approve_transfer(2, LTC_WALLET, 1_000);
         ledger.execute(spend(&ledger, 2, transaction_id(1, 2))).unwrap();
         ledger.execute(sign(2, 1)).unwrap();
@@ -120,7 +120,7 @@ fn later_payments_must_spend_the_replacement_of_a_reverted_payment() {
 /// payment's change.
 #[test]
 fn change_inherits_the_restriction_of_a_cancellations_output() {
-    let mut ledger = canceled_payment_of(1_000);
+    let mut ledger = canceled_withdrawal_of(1_000);
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
     let asset = LTC;
@@ -150,7 +150,7 @@ fn change_inherits_the_restriction_of_a_cancellations_output() {
 
 #[test]
 fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
-    let mut ledger = canceled_payment_of(1_000);
+    let mut ledger = canceled_withdrawal_of(1_000);
     let key = KeyId(Uuid::from_u128(0x42));
     ledger.make_key(CeremonyPlan { key, ..frost_plan() }, 0x92);
     let wallet = WalletId(Uuid::from_u128(0x32));
@@ -172,7 +172,7 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
 /// Otherwise the receiving account could withdraw the refund from any UTXO.
 #[test]
 fn a_book_transfer_cannot_move_a_cancellations_refund() {
-    let mut ledger = canceled_payment_of(1_000);
+    let mut ledger = canceled_withdrawal_of(1_000);
     book_transfers::allow(&mut ledger, "board");
     // The account has 1 799 200, of which the refunded 1 000 are restricted.
     book_transfers::refused(
@@ -216,7 +216,7 @@ fn the_refund_of_an_attested_cancellation_is_unrestricted() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    agree(
+    attest_by(
         &mut ledger,
         AttestedFact::Unpaid { transfer: transfer(1), attempt: 2 },
         &[FIRST, SECOND],
@@ -229,7 +229,7 @@ fn the_refund_of_an_attested_cancellation_is_unrestricted() {
 
 #[test]
 fn adding_observers_later_does_not_lift_the_restriction() {
-    let mut ledger = with_observers(canceled_payment_of(1_000));
+    let mut ledger = with_observers(canceled_withdrawal_of(1_000));
     book_transfers::allow(&mut ledger, "board");
     book_transfers::refused(
         &mut ledger,

@@ -13,7 +13,7 @@ use crate::{
     ledger::*,
     names::*,
     policy,
-    screenings::{SERVER, ask_by_compliance, ledger_with_compliance_server},
+    screenings::{SERVER, ledger_with_compliance_server, propose_as_compliance},
 };
 use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
@@ -83,7 +83,7 @@ fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
 fn propose_status(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
     let subject =
         SetClientStatus { clients: [CLIENT].into(), status, record: Digest([7; 32]) }.into();
-    ledger.execute(ask_by_compliance(ledger, n, subject)).unwrap();
+    ledger.execute(propose_as_compliance(ledger, n, subject)).unwrap();
 }
 
 /// Sets `CLIENT`'s status through proposal `n`, approved by the compliance quorum.
@@ -115,7 +115,7 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
     book_transfers::allow(&mut ledger, "treasury");
     let set_buyer = |ledger: &mut TestLedger, n, status| {
         let subject = SetClientStatus { clients: [BUYER].into(), status, record: Digest([7; 32]) };
-        ledger.execute(ask_by_compliance(ledger, n, subject.into())).unwrap();
+        ledger.execute(propose_as_compliance(ledger, n, subject.into())).unwrap();
         ledger.approve(proposal_id(n), &[ANN, BEN]);
     };
     let days = |ledger: &TestLedger, days| active("basic", ledger.now.plus_seconds(days * DAY_S));
@@ -315,5 +315,5 @@ fn the_approval_message_lists_a_bounded_set_of_clients_and_their_status() {
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();
     let status = active("basic", review_by);
     let subject = SetClientStatus { clients, status, record: Digest([7; 32]) }.into();
-    ledger.refused(ask_by_compliance(&ledger, 2, subject), ErrorCode::ClientStatus);
+    ledger.refused(propose_as_compliance(&ledger, 2, subject), ErrorCode::ClientStatus);
 }

@@ -31,8 +31,12 @@ pub(crate) fn multisig_plan(key: KeyId, signers: &[SignerId]) -> CeremonyPlan {
 }
 
 /// Proposes the key `MULTISIG` with these signers and this many external cosigners.
-fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
-    TestLedger::initialized().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
+fn multisig_request(signers: &[SignerId], cosigners: u8) -> Command {
+    TestLedger::initialized().multisig_request(
+        multisig_plan(MULTISIG, signers),
+        cosigners,
+        PROPOSAL,
+    )
 }
 
 /// A ledger with a multisig key of these signers and `cosigners` external ones, before any proof of
@@ -327,7 +331,7 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
     let fresh = || CosignerProven { epoch: 1, place: 3, signature: Bytes(vec![7; 64]) };
     let mut unproven = TestLedger::initialized();
-    unproven.execute(request_multisig(&[signer(1), signer(2)], 1)).unwrap();
+    unproven.execute(multisig_request(&[signer(1), signer(2)], 1)).unwrap();
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
     assert!(unproven.execute(prove(fresh())).is_err(), "the key doesn't exist yet");
     assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "only the first proof counts");
@@ -356,14 +360,14 @@ fn a_multisig_key_needs_a_spare_cosigner_and_one_of_our_signers() {
     for (signers, cosigners, threshold) in [(0, 3, 2), (1, 1, 2), (3, 0, 3), (3, 0, 1), (4, 7, 2)] {
         let signers: Vec<_> = (1..=signers).map(signer).collect();
         let mut ledger = TestLedger::initialized();
-        let mut command = request_multisig(&signers, cosigners);
+        let mut command = multisig_request(&signers, cosigners);
         if let Command::RequestKey { plan, .. } = &mut command {
             plan.threshold = threshold;
         }
         ledger.refused(command, ErrorCode::CeremonyPlan);
     }
     let mut ledger = TestLedger::initialized();
-    let mut twice = request_multisig(&[signer(1)], 2);
+    let mut twice = multisig_request(&[signer(1)], 2);
     if let Command::RequestKey { cosigners, .. } = &mut twice {
         cosigners[1].key = cosigners[0].key.clone();
     }

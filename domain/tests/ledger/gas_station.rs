@@ -7,11 +7,11 @@
 
 use crate::{
     commands::*,
-    forgetting::wait_until_pruned,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, agree, with_observers},
+    observers::{FIRST, SECOND, attest_by, with_observers},
     policy::enact,
+    pruning::wait_until_pruned,
     tokens,
 };
 use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
@@ -83,7 +83,7 @@ fn receive(
 }
 
 /// Credits a deposit of ETH at the client's address.
-fn coins(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
+fn native_deposit(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     receive(ledger, n, ETH_ACCOUNT, ETH, amount)
 }
 
@@ -177,7 +177,7 @@ fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
 #[test]
 fn a_deposit_is_credited_immediately_but_spendable_only_after_its_sweep() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 50_000);
+    native_deposit(&mut ledger, 2, 50_000);
     assert_eq!(total(&ledger, ETH_ACCOUNT), 50_000);
     let free = |ledger: &TestLedger| {
         ledger.state.wallets[&WALLET].active().unwrap().funds.free(ETH).units()
@@ -258,7 +258,7 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
     // A deposit in a higher block lets the state drop the top-up's txid. From then on, the report
     // is refused because its block is too old.
-    coins(&mut ledger, 3, 50_000);
+    native_deposit(&mut ledger, 3, 50_000);
     assert!(ledger.state.moved.is_empty());
     ledger.refused(see, ErrorCode::DepositState);
 }
@@ -266,7 +266,7 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
 /// Otherwise a compromised server could fabricate deposits and scatter the wallet's funds across
 /// client addresses. Each top-up here counts 1 000: its amount plus its max fee.
 #[test]
-fn gas_top_up_amounts_count_towards_the_daily_budget() {
+fn gas_top_up_amounts_count_toward_the_daily_budget() {
     let mut ledger = ledger_with_gas_station();
     for n in 2..=3 {
         let deposit = usdc(&mut ledger, n, 1_000);
@@ -287,7 +287,7 @@ fn gas_top_up_amounts_count_towards_the_daily_budget() {
 fn deposits_too_small_to_justify_a_fee_are_not_swept() {
     let mut ledger = ledger_with_gas_station();
     let deposit = usdc(&mut ledger, 2, 99);
-    coins(&mut ledger, 3, 20_999);
+    native_deposit(&mut ledger, 3, 20_999);
     for worthless in [
         gas(TransferId::for_gas(deposit, ledger.now), 500, 500),
         requested(transfer(1), tokens::usdc(), 99, 500),
@@ -300,7 +300,7 @@ fn deposits_too_small_to_justify_a_fee_are_not_swept() {
 #[test]
 fn the_policy_limits_fees_per_internal_transfer_and_per_day() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 90_000);
+    native_deposit(&mut ledger, 2, 90_000);
     let collect =
         |n, max_fee| Command::RequestInternalTransfer(requested(transfer(n), ETH, 30_000, max_fee));
     ledger.refused(collect(1, 1_001), ErrorCode::InternalTransfer);
@@ -320,7 +320,7 @@ fn the_policy_limits_fees_per_internal_transfer_and_per_day() {
 #[test]
 fn a_false_reorg_does_not_renew_the_budget() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 90_000);
+    native_deposit(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
     // Each sweep reserves 1 000 but is charged only its authorized fee of 500, so three fit into
     // the daily 2 000.
@@ -344,7 +344,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
 #[test]
 fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 50_000);
+    native_deposit(&mut ledger, 2, 50_000);
     let right = requested(transfer(1), ETH, 50_000, 1_000);
     let intent = |change: &dyn Fn(&mut Intent)| {
         let mut other = right.clone();
@@ -376,7 +376,7 @@ fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
 #[test]
 fn a_stricter_policy_applies_to_unsigned_internal_transfers() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 50_000);
+    native_deposit(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
     ledger.execute(Command::RequestInternalTransfer(sweep)).unwrap();
     let signers = vec![signer(1), signer(3)];
@@ -395,7 +395,7 @@ fn a_stricter_policy_applies_to_unsigned_internal_transfers() {
 #[test]
 fn a_deposit_and_its_sweep_can_both_be_reverted() {
     let mut ledger = ledger_with_gas_station();
-    let deposit = coins(&mut ledger, 2, 50_000);
+    let deposit = native_deposit(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, sweep);
     let balances = |ledger: &TestLedger| {
@@ -412,7 +412,7 @@ fn a_deposit_and_its_sweep_can_both_be_reverted() {
     assert_eq!((balances(&ledger), total(&ledger, ETH_ACCOUNT)), ((149_500, 0, 50_000), 0));
     ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(balances(&ledger), (100_000, 0, 0));
-    coins(&mut ledger, 2, 50_000);
+    native_deposit(&mut ledger, 2, 50_000);
     ledger.execute(confirmed(transfer(1), 1, Amount::new(49_500))).unwrap();
     assert_eq!((balances(&ledger), total(&ledger, ETH_ACCOUNT)), before);
 }
@@ -482,11 +482,11 @@ fn utxos_are_consolidated_into_one_change_output() {
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = ledger_with_gas_station();
-    coins(&mut ledger, 2, 50_000);
+    native_deposit(&mut ledger, 2, 50_000);
     let mut ledger = with_observers(ledger);
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
     ledger.refused(fail_on_chain(1, 1), ErrorCode::ObserversMissing);
-    agree(
+    attest_by(
         &mut ledger,
         AttestedFact::Unpaid { transfer: transfer(1), attempt: 1 },
         &[FIRST, SECOND],

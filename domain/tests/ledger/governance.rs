@@ -499,7 +499,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
 
 /// Signers require an approver to be in the group now, as well as when the proposal was opened.
 #[test]
-fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
+fn users_who_left_the_group_do_not_complete_a_withdrawals_quorum() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let roles = [Role::Approver].into();
@@ -688,7 +688,7 @@ fn an_invalid_proposal_or_a_forged_vote_is_refused() {
 
 /// A signature over an altered message is refused, so approvers authorize exactly what they read.
 #[test]
-fn a_payment_is_bound_to_its_approval_message() {
+fn a_withdrawal_is_bound_to_its_approval_message() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();

@@ -5,7 +5,7 @@
 //! JSON.
 
 use crate::{
-    commands::*, forgetting::pay, governance::proposal_id, ledger::*, names::*, orders, policy,
+    commands::*, governance::proposal_id, ledger::*, names::*, orders, policy, pruning::pay,
     signer_builds::reach,
 };
 use strongroom_domain::{
@@ -145,7 +145,7 @@ fn a_client_has_at_most_10_000_accounts() {
 }
 
 #[test]
-fn at_most_10_000_payments_of_a_client_wait_for_approval() {
+fn at_most_10_000_withdrawals_of_a_client_wait_for_approval() {
     let mut ledger = TestLedger::with_officers();
     // Fill the index directly instead of making 10 000 requests.
     let waiting = (1..=10_000).map(|n| (CLIENT, TransferId(id(8, n))));

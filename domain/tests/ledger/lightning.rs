@@ -11,7 +11,6 @@
 use crate::{
     book_transfers,
     commands::*,
-    forgetting::wait_until_pruned,
     genesis::*,
     golden::same_text,
     governance::{proposal_id, propose},
@@ -20,6 +19,7 @@ use crate::{
     observers::with_observers,
     policy::enact,
     properties::check_money,
+    pruning::wait_until_pruned,
 };
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
@@ -370,7 +370,7 @@ pub(crate) fn run(steps: Vec<Step>) {
 }
 
 #[test]
-fn a_refill_uses_house_funds_and_stays_within_the_max_balance() {
+fn a_refill_uses_institution_funds_and_stays_within_the_max_balance() {
     let mut ledger = ledger_with_empty_node();
     for (account, amount) in [(HOUSE, MAX_BALANCE + 1), (PAYER, 1_000)] {
         let refill = request_transfer(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
@@ -412,7 +412,7 @@ fn a_book_transfer_cannot_move_the_funds_that_back_the_node() {
 
 /// Either transfer would be allowed on its own.
 #[test]
-fn concurrent_transfers_count_together_towards_the_node_limits() {
+fn concurrent_transfers_count_together_toward_the_node_limits() {
     let mut ledger = refilled();
     for (to, amount) in [(FUNDING, 60_000), (EXCHANGE, 300_000)] {
         let mut ledger = ledger.clone();
@@ -425,7 +425,7 @@ fn concurrent_transfers_count_together_towards_the_node_limits() {
 }
 
 #[test]
-fn a_refill_in_flight_counts_towards_the_max_balance() {
+fn a_refill_in_flight_counts_toward_the_max_balance() {
     let mut ledger = paid_to_node();
     let refill = |amount| request_transfer(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
@@ -482,7 +482,7 @@ fn a_lightning_wallet_cannot_be_rotated() {
 
 /// The gate can report many deposits before the first is credited.
 #[test]
-fn deposits_count_towards_the_max_balance_before_they_are_credited() {
+fn deposits_count_toward_the_max_balance_before_they_are_credited() {
     let mut ledger = refilled();
     arrive(&mut ledger, 4, PAYER_IN_NODE, 60_000).unwrap();
     let refusal = arrive(&mut ledger, 5, PAYER_IN_NODE, 40_001).unwrap_err();
@@ -662,7 +662,7 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
 /// The payment is already signed. The `chains` crate, not the domain, checks that its last
 /// instruction to the gate has expired.
 #[test]
-fn an_unclaimed_payment_expires_without_a_quorum() {
+fn an_unclaimed_withdrawal_expires_without_a_quorum() {
     let mut ledger = refilled();
     ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);

@@ -19,8 +19,8 @@ use crate::{
     policy::{self, enact},
     reserves,
     screenings::{
-        SERVER, ask_by_compliance, ask_officers, ledger_with_compliance_server, sign_result,
-        signed_by_server,
+        SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening,
+        sign_result, signed_by_server,
     },
     stuck,
 };
@@ -148,7 +148,7 @@ fn attestation(ledger: &TestLedger, observer: UserId, facts: &[AttestedFact]) ->
 }
 
 /// Records an attestation of `fact` from each observer.
-pub(crate) fn agree(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
+pub(crate) fn attest_by(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
     for observer in observers {
         ledger.execute(Command::Observe(attestation(ledger, *observer, &[fact]))).unwrap();
     }
@@ -157,7 +157,7 @@ pub(crate) fn agree(ledger: &mut TestLedger, fact: AttestedFact, observers: &[Us
 /// Builds the proposal for compliance officers to confirm `fact` in place of observers.
 fn propose_confirmation(ledger: &TestLedger, fact: AttestedFact) -> Command {
     let content = fact_content(&ledger.state, fact).unwrap();
-    ask_by_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
+    propose_as_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
 /// Returns the facts for which the state holds attestations.
@@ -201,8 +201,8 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn agree(&mut self, observers: &[UserId]) {
-        agree(&mut self.ledger, self.fact, observers);
+    fn attest_by(&mut self, observers: &[UserId]) {
+        attest_by(&mut self.ledger, self.fact, observers);
     }
 
     /// Asserts that the step is refused for lack of attestations, or records nothing.
@@ -240,7 +240,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
     for (observer, missing) in [(FIRST, 2), (FIRST, 1), (SECOND, 1)] {
         assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), missing);
         waiting.assert_blocked();
-        waiting.agree(&[observer]);
+        waiting.attest_by(&[observer]);
     }
     let needless = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
     assert_eq!(waiting.ledger.execute(Command::Observe(needless)), Ok(Vec::new()));
@@ -251,17 +251,17 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
 /// Checks that a removed observer's earlier attestation stops counting, and that it can't attest
 /// again.
 fn check_removed_observer(mut waiting: Waiting) {
-    waiting.agree(&[FIRST, SECOND]);
+    waiting.attest_by(&[FIRST, SECOND]);
     change(
         &mut waiting.ledger,
         OTHER_PROPOSAL,
         UserChange::RemoveServiceAccount { service_account: FIRST },
     );
-    waiting.agree(&[SECOND]);
+    waiting.attest_by(&[SECOND]);
     let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
     waiting.assert_blocked();
-    waiting.agree(&[THIRD]);
+    waiting.attest_by(&[THIRD]);
     waiting.assert_proceeds();
 }
 
@@ -348,7 +348,7 @@ fn waiting_return() -> Waiting {
     let ending = HeldOutcome::Returned;
     let hold_deposit =
         HoldDeposit { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
-    let step = ask_by_compliance(&waiting.ledger, STEP_PROPOSAL, hold_deposit.into());
+    let step = propose_as_compliance(&waiting.ledger, STEP_PROPOSAL, hold_deposit.into());
     Waiting { step, ..waiting }
 }
 
@@ -420,7 +420,7 @@ fn a_surplus_waits_until_the_wallets_withdrawals_are_attested() {
     let mut undone = waiting.ledger.clone();
     undone.execute(stuck::undo(1)).unwrap();
     assert_eq!(fact_content(&undone.state, surplus), None);
-    waiting.agree(&[FIRST, SECOND]);
+    waiting.attest_by(&[FIRST, SECOND]);
     assert!(fact_content(&waiting.ledger.state, surplus).is_some());
 }
 
@@ -553,7 +553,7 @@ fn an_attestation_is_bound_to_the_policys_confirmation_depths() {
 fn an_attestation_does_not_cover_a_later_attempt() {
     let mut waiting = waiting_failure(observed_ledger());
     let earlier = attestation(&waiting.ledger, THIRD, &[unpaid(1)]);
-    waiting.agree(&[FIRST, SECOND]);
+    waiting.attest_by(&[FIRST, SECOND]);
     waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
     assert_eq!(attested_facts(&waiting.ledger), []);
     waiting.assert_blocked();
@@ -593,11 +593,11 @@ fn a_reorg_discards_attestations() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
-    waiting.agree(&[FIRST, SECOND]);
+    waiting.attest_by(&[FIRST, SECOND]);
     waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     // A late attestation must not be kept, or it would count once the deposit appears in another
     // block.
-    waiting.agree(&[THIRD]);
+    waiting.attest_by(&[THIRD]);
     assert_eq!(attested_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
     assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "pending-screening");
@@ -615,7 +615,7 @@ fn a_reverted_deposit_is_not_credited_again_after_its_surplus() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let mut waiting = waiting_discrepancy(ledger, 600_000);
     waiting.ledger.refused(see_again.clone(), ErrorCode::DiscrepancyState);
-    waiting.agree(&[FIRST, SECOND]);
+    waiting.attest_by(&[FIRST, SECOND]);
     waiting.assert_proceeds();
     waiting.ledger.refused(see_again, ErrorCode::DiscrepancyState);
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
@@ -629,7 +629,7 @@ fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     let deposit = id_of_waiting_deposit();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, ether_deposit());
-    agree(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
@@ -702,19 +702,19 @@ fn a_deposit_whose_value_is_unknown_needs_observers() {
 
 /// Records a deposit from one of the institution's own addresses, with the txid of transfer 1, and
 /// has two observers attest it.
-fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
+fn observe_own_transfer(ledger: &mut TestLedger) -> DepositId {
     let source_addresses = Some([eth_address()].into());
     let deposit = see(ledger, DepositSeen { source_addresses, ..seen(ETH_WALLET, 0x81, 1_000).1 });
-    agree(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    attest_by(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     deposit
 }
 
 /// The deposit could be a gas top-up whose signature the server is hiding, so attestations alone
 /// are not enough.
 #[test]
-fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
+fn only_officers_allow_a_deposit_from_an_unrecorded_withdrawal() {
     let mut ledger = observed_ledger();
-    let deposit = observe_own_payment(&mut ledger);
+    let deposit = observe_own_transfer(&mut ledger);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert_eq!(refusal.reason, reasons::deposit_from_unrecorded_transfer());
@@ -749,9 +749,9 @@ pub(crate) fn paid_to_own_address() -> TestLedger {
 }
 
 #[test]
-fn a_deposit_from_a_recorded_payment_of_ours_is_credited() {
+fn a_deposit_from_a_recorded_withdrawal_of_ours_is_credited() {
     let mut ledger = paid_to_own_address();
-    let deposit = observe_own_payment(&mut ledger);
+    let deposit = observe_own_transfer(&mut ledger);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
 }
 
@@ -793,7 +793,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..native.clone() });
     let native_deposit = see(&mut ledger, native);
-    agree(&mut ledger, AttestedFact::Deposit(native_deposit), &[FIRST, SECOND]);
+    attest_by(&mut ledger, AttestedFact::Deposit(native_deposit), &[FIRST, SECOND]);
     (ledger, [native_deposit, token_deposit])
 }
 
@@ -811,7 +811,7 @@ fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
     assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending-screening");
-    agree(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
+    attest_by(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
     for deposit in [native_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }
@@ -899,7 +899,7 @@ fn a_screening_result_cannot_satisfy_the_observer_check() {
     let result = sign_result(&ledger, ScreeningResult { check: check.clone(), ..usual });
     ledger.refused(Command::RecordScreening(result), ErrorCode::ScreeningInvalid);
     ledger.refused(
-        ask_officers(&ledger, OFFICERS_PROPOSAL, about, check),
+        propose_screening(&ledger, OFFICERS_PROPOSAL, about, check),
         ErrorCode::ScreeningInvalid,
     );
     let by_server = attestation(&ledger, SERVER, &[AttestedFact::Deposit(deposit)]);
@@ -923,7 +923,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
 }
 
 #[test]
-fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
+fn the_initiator_of_a_withdrawal_cannot_confirm_that_it_is_unpaid() {
     let mut ledger = observed_ledger();
     let intent = intent(1, ETH_WALLET, 1_000);
     let proposal = transfer_proposal(1);

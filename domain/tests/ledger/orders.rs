@@ -7,11 +7,11 @@
 
 use crate::{
     commands::*,
-    forgetting::{pay, wait_until_pruned},
     genesis::*,
     ledger::*,
     names::*,
     policy,
+    pruning::{pay, wait_until_pruned},
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, ProposalId,
@@ -111,7 +111,7 @@ pub(crate) fn paid_to_new_address() -> TestLedger {
 /// The expected transfer ID was computed independently of this code. The derivation must never
 /// change, or an order could be paid twice.
 #[test]
-fn the_approval_message_shows_the_reference_and_the_derived_id() {
+fn the_approval_message_shows_the_external_id_and_the_derived_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let text = message_about(&mut ledger, 1, withdrawal);
@@ -121,7 +121,7 @@ fn the_approval_message_shows_the_reference_and_the_derived_id() {
 }
 
 #[test]
-fn a_reference_is_used_once() {
+fn an_external_id_is_used_once() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     assert_eq!(outcome(&mut ledger, 1, withdrawal.clone()), "awaiting-approval");
@@ -135,7 +135,7 @@ fn a_reference_is_used_once() {
 
 /// A policy refusal is recorded as a transfer, which takes the ID.
 #[test]
-fn a_request_that_the_policy_refuses_uses_up_its_reference() {
+fn a_request_that_the_policy_refuses_uses_up_its_external_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let not_allowlisted = Intent { destination: address("rltc1qstranger"), ..withdrawal.clone() };
@@ -145,7 +145,7 @@ fn a_request_that_the_policy_refuses_uses_up_its_reference() {
 
 /// A refused command writes no entry, so the order can be retried.
 #[test]
-fn a_request_that_is_not_recorded_keeps_its_reference() {
+fn a_request_that_is_not_recorded_keeps_its_external_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let uncovered = Intent { amount: Amount::new(1_800_000), ..withdrawal.clone() };
@@ -183,7 +183,7 @@ fn an_order_cannot_have_another_id() {
 }
 
 #[test]
-fn no_other_payment_can_have_the_id_of_an_order() {
+fn no_other_withdrawal_can_have_the_id_of_an_order() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let other_account = intent(1, ETH_WALLET, 1_000);
@@ -201,7 +201,7 @@ fn no_other_payment_can_have_the_id_of_an_order() {
 }
 
 #[test]
-fn another_account_or_day_can_have_the_same_reference() {
+fn another_account_or_day_can_have_the_same_external_id() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
@@ -216,7 +216,7 @@ fn another_account_or_day_can_have_the_same_reference() {
 }
 
 #[test]
-fn an_internal_transfer_cannot_have_a_reference() {
+fn an_internal_transfer_cannot_have_an_external_id() {
     let mut ledger = TestLedger::funded();
     let intent = order(&ledger);
     let to = LTC_WALLET;

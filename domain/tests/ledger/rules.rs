@@ -222,7 +222,7 @@ fn a_confirmed_transfer_counts_for_the_whole_window() {
 /// Only the server reports which signed transaction confirmed, so a signed withdrawal counts
 /// regardless of that report.
 #[test]
-fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
+fn a_signed_withdrawal_counts_even_if_it_is_reported_as_canceled() {
     let mut ledger = ledger_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
@@ -238,7 +238,7 @@ fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
 }
 
 #[test]
-fn later_payments_do_not_count_against_an_earlier_one() {
+fn later_withdrawals_do_not_count_against_an_earlier_one() {
     let mut ledger = ledger_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(DAY);

@@ -192,7 +192,7 @@ fn signers_refuse_results_that_are_missing_old_or_not_clear() {
 /// A compromised server shows the compliance server a forked log in which the transfer has
 /// different details.
 #[test]
-fn a_result_counts_only_for_the_payment_that_compliance_saw() {
+fn a_result_counts_only_for_the_withdrawal_that_compliance_saw() {
     let mut ledger = ledger_with_travel_rule();
     let mut shown = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -336,7 +336,7 @@ fn screening_messages_match_the_golden_files() {
     let text =
         approval_message::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
     same_text("screening.v1.txt", &text);
-    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_screening(&ledger, 1, about(1))).unwrap();
     same_text(
         "approve-screening.v1.txt",
         &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
@@ -348,28 +348,32 @@ fn screening_messages_match_the_golden_files() {
 pub(crate) fn cleared_by_officers() -> TestLedger {
     let mut ledger = ledger_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_screening(&ledger, 1, about(1))).unwrap();
     ledger.approve(proposal_id(1), &[BEN]);
     ledger
 }
 
 /// Builds proposal `n` to clear the Travel Rule check manually.
-fn propose_manual_clearance(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
-    ask_officers(ledger, n, about, ScreeningCheck::TravelRule)
+fn propose_manual_screening(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
+    propose_screening(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
 /// Builds a compliance officer's proposal `n` to clear `check` manually.
-pub(crate) fn ask_officers(
+pub(crate) fn propose_screening(
     ledger: &TestLedger,
     n: u128,
     about: ScreeningSubject,
     check: ScreeningCheck,
 ) -> Command {
-    ask_by_compliance(ledger, n, ProposedScreening { about, check, record: Digest([6; 32]) }.into())
+    propose_as_compliance(
+        ledger,
+        n,
+        ProposedScreening { about, check, record: Digest([6; 32]) }.into(),
+    )
 }
 
 /// Builds proposal `n`, initiated by the compliance officer [`COM`].
-pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
+pub(crate) fn propose_as_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let Command::Propose { proposal, subject, expires_at, .. } = propose(ledger, n, subject) else {
         unreachable!()
     };
@@ -399,7 +403,7 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
 }
 
 #[test]
-fn manual_clearance_needs_two_approvers_other_than_the_initiator() {
+fn manual_screening_needs_two_approvers_other_than_the_initiator() {
     let mut ledger = ledger_with_travel_rule();
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
@@ -410,13 +414,13 @@ fn manual_clearance_needs_two_approvers_other_than_the_initiator() {
         .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
         .unwrap();
     let Command::Propose { proposal, subject, expires_at, .. } =
-        propose_manual_clearance(&ledger, 1, about(1))
+        propose_manual_screening(&ledger, 1, about(1))
     else {
         unreachable!()
     };
     let by_initiator = Command::Propose { proposal, subject, initiator: ANN, expires_at };
     ledger.refused(by_initiator, ErrorCode::RoleMissing);
-    ledger.execute(propose_manual_clearance(&ledger, 1, about(1))).unwrap();
+    ledger.execute(propose_manual_screening(&ledger, 1, about(1))).unwrap();
     ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal_id(1), &[BEN]);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
@@ -432,10 +436,10 @@ fn manual_clearance_needs_two_approvers_other_than_the_initiator() {
 }
 
 #[test]
-fn manual_clearance_requires_a_compliance_quorum() {
+fn manual_screening_requires_a_compliance_quorum() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(propose_manual_clearance(&ledger, 1, about(1)), ErrorCode::PolicyInvalid);
+    ledger.refused(propose_manual_screening(&ledger, 1, about(1)), ErrorCode::PolicyInvalid);
 }
 
 #[test]

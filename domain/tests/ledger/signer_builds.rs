@@ -5,10 +5,10 @@
 //! have reported an admitted build get new work.
 
 use crate::{
-    changes::quarantine,
     commands::*,
     genesis::*,
     governance::{change, proposal_id, propose},
+    key_changes::quarantine,
     ledger::*,
     names::*,
     tiers::institution,

@@ -253,7 +253,7 @@ pub(crate) fn attempts_expired() -> TestLedger {
 }
 
 #[test]
-fn an_uncancellable_payment_ends_when_its_transactions_expire() {
+fn an_uncancelable_withdrawal_ends_when_its_transactions_expire() {
     let ledger = attempts_expired();
     assert_eq!(
         (status(&ledger, 1), total_and_locked(&ledger, ETH_WALLET)),
@@ -274,7 +274,7 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
 /// A compromised server could withhold each signature and report the attempt as expired. Where
 /// transactions expire within minutes, it could then use a daily limit five times in an hour.
 #[test]
-fn a_payment_that_has_expired_still_counts_towards_limits() {
+fn a_withdrawal_that_has_expired_still_counts_toward_limits() {
     let mut ledger = TestLedger::on(Network::TRON);
     let max =
         VelocityLimit::Amount { asset: Network::TRON.native_asset(), units: Amount::new(50_000) };
@@ -295,7 +295,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
 /// Otherwise a compromised server could cite a real but unrelated transaction to release the funds
 /// of a withdrawal that is still valid.
 #[test]
-fn a_foreign_transaction_cannot_end_a_payment_on_tron() {
+fn a_foreign_transaction_cannot_end_a_withdrawal_on_tron() {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     let others = propose(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
@@ -343,7 +343,7 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
 
 /// The signed transaction could still confirm, so the funds stay locked.
 #[test]
-fn a_payment_with_a_signed_attempt_never_fails() {
+fn a_withdrawal_with_a_signed_attempt_never_fails() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
@@ -352,7 +352,7 @@ fn a_payment_with_a_signed_attempt_never_fails() {
 }
 
 #[test]
-fn only_its_quorum_can_raise_a_payments_max_fee() {
+fn only_its_quorum_can_raise_a_withdrawals_max_fee() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
@@ -390,7 +390,7 @@ fn approved_with_subtracted_fee(wallet: WalletId, amount: u128) -> TestLedger {
 }
 
 #[test]
-fn a_fee_bump_reduces_the_payout_if_the_fee_is_subtracted() {
+fn a_fee_bump_reduces_the_amount_received_if_the_fee_is_subtracted() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
         let mut ledger = approved_with_subtracted_fee(wallet, 2_500);
         ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
@@ -416,7 +416,7 @@ fn a_fee_bump_reduces_the_payout_if_the_fee_is_subtracted() {
 /// A payment to a contract can use more gas than its cancellation, and nodes compare gas prices
 /// rather than total fees. On UTXO chains, the cancellation's total fee must be higher.
 #[test]
-fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
+fn a_cancellation_on_an_account_may_cost_less_than_the_withdrawal() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
@@ -442,7 +442,7 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
 }
 
 #[test]
-fn a_canceled_payment_is_refunded_except_for_the_fee() {
+fn a_canceled_withdrawal_is_refunded_except_for_the_fee() {
     for (wallet, back) in [(LTC_WALLET, 9_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
@@ -464,7 +464,7 @@ fn a_canceled_payment_is_refunded_except_for_the_fee() {
 }
 
 #[test]
-fn a_canceled_payment_that_confirms_first_is_paid_once() {
+fn a_canceled_withdrawal_that_confirms_first_is_paid_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
@@ -478,7 +478,7 @@ fn a_canceled_payment_that_confirms_first_is_paid_once() {
 }
 
 #[test]
-fn a_payment_without_an_attempt_cannot_be_canceled_on_chain() {
+fn a_withdrawal_without_an_attempt_cannot_be_canceled_on_chain() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     ledger.refused(propose(&ledger, 1, cancel_on_chain(1)), ErrorCode::TransferState);
@@ -504,7 +504,7 @@ fn a_cancellation_fills_a_nonce_gap() {
 }
 
 #[test]
-fn signers_cancel_an_unsigned_payment_without_a_quorum() {
+fn signers_cancel_an_unsigned_withdrawal_without_a_quorum() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
         let mut ledger = TestLedger::funded();
         ledger.start_signing(1, wallet, 1_000);
@@ -529,7 +529,7 @@ fn a_nonce_is_released_only_if_it_leaves_no_gap() {
 }
 
 #[test]
-fn a_reverted_payment_stays_held_until_its_chain_decides() {
+fn a_reverted_withdrawal_stays_held_until_its_chain_decides() {
     for (wallet, back) in [(LTC_WALLET, 7_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
@@ -561,7 +561,7 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
 }
 
 #[test]
-fn a_payments_change_is_added_only_once() {
+fn a_withdrawals_change_is_added_only_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let utxos = change(1, 1, 7_000);
@@ -635,7 +635,7 @@ fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
 }
 
 #[test]
-fn a_quorum_can_cancel_a_reverted_payment() {
+fn a_quorum_can_cancel_a_reverted_withdrawal() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
@@ -651,7 +651,7 @@ fn a_quorum_can_cancel_a_reverted_payment() {
 }
 
 #[test]
-fn a_quorum_ends_a_payment_whose_nonce_a_foreign_transaction_used() {
+fn a_quorum_ends_a_withdrawal_whose_nonce_a_foreign_transaction_used() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
@@ -683,7 +683,7 @@ fn a_quorum_ends_a_payment_whose_nonce_a_foreign_transaction_used() {
 }
 
 #[test]
-fn a_quorum_ends_a_payment_whose_utxos_a_foreign_transaction_spent() {
+fn a_quorum_ends_a_withdrawal_whose_utxos_a_foreign_transaction_spent() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let utxos =
@@ -705,7 +705,7 @@ fn a_quorum_ends_a_payment_whose_utxos_a_foreign_transaction_spent() {
 }
 
 #[test]
-fn payments_skip_nonces_that_foreign_transactions_used() {
+fn withdrawals_skip_nonces_that_foreign_transactions_used() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     propose_and_approve(&mut ledger, 1, skipping(1, 5));
@@ -743,7 +743,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
 }
 
 #[test]
-fn the_approval_of_a_cancellation_ends_with_its_payment() {
+fn the_approval_of_a_cancellation_ends_with_its_withdrawal() {
     for ending in [fail_on_chain(1, 1), confirm_attempt(1, 1, None, 450, Vec::new())] {
         for (has_expired, expected) in [(false, "voided"), (true, "expired")] {
             let mut ledger = TestLedger::funded();

@@ -137,7 +137,7 @@ fn a_multisig_key_whose_id_ends_like_another_ones_is_refused() {
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
     let alike = KeyId(Uuid::from_u128(KEY.0.as_u128() | (1 << 40)));
     let plan = multisig_plan(alike, &signers(&[1, 2, 3]));
-    ledger.refused(ledger.ask_multisig(plan, 0, proposal_id(2)), ErrorCode::IdTaken);
+    ledger.refused(ledger.multisig_request(plan, 0, proposal_id(2)), ErrorCode::IdTaken);
 }
 
 /// Air-gapped signers aren't witnesses, so more of the remaining witnesses must cosign each
@@ -150,9 +150,9 @@ fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
         plan
     };
     let mut ledger = institution(&[1, 2], |governance| governance.witnessing.outside.clear());
-    ledger.refused(ledger.ask_multisig(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
+    ledger.refused(ledger.multisig_request(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
     let mut ledger = institution(&[1, 2], |_| ());
-    ledger.execute(ledger.ask_multisig(plan(), 0, proposal_id(1))).unwrap();
+    ledger.execute(ledger.multisig_request(plan(), 0, proposal_id(1))).unwrap();
     let standing = ledger.state.governance.in_force().unwrap();
     assert_eq!((standing.witnesses(), standing.cosignatures(ledger.state.overlap(KEY))), (4, 4));
 }

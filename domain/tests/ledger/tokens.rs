@@ -183,7 +183,7 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
 }
 
 #[test]
-fn a_failed_payment_of_a_token_costs_only_its_fee() {
+fn a_failed_withdrawal_of_a_token_costs_only_its_fee() {
     let mut ledger = sent();
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(

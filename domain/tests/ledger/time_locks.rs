@@ -60,7 +60,7 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
 }
 
 #[test]
-fn a_proposal_flags_a_first_payment_and_a_largest_amount() {
+fn a_proposal_flags_a_first_withdrawal_and_a_largest_amount() {
     let mut ledger = TestLedger::with_officers();
     let anomalies = |ledger: &TestLedger, n: u8| {
         let votes = ledger.state.proposals[&transfer_proposal(n)].votes().unwrap().clone();

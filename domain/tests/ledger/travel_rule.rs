@@ -13,7 +13,7 @@ use crate::{
     ledger::*,
     names::*,
     screenings::{
-        ask_by_compliance, ledger_with_compliance_server, ledger_with_travel_rule, sign_result,
+        ledger_with_compliance_server, ledger_with_travel_rule, propose_as_compliance, sign_result,
         signed_by_server,
     },
 };
@@ -52,7 +52,7 @@ fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> C
     let ending = HeldOutcome::Returned;
     let to = address(to);
     let record = Digest([6; 32]);
-    ask_by_compliance(ledger, n, HoldDeposit { deposit, ending, to, record }.into())
+    propose_as_compliance(ledger, n, HoldDeposit { deposit, ending, to, record }.into())
 }
 
 /// Returns a ledger with an admitted counterparty VASP, and a deposit of 5 000 that is held for
@@ -60,7 +60,7 @@ fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> C
 fn returned() -> (TestLedger, DepositId) {
     let mut ledger = ledger_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
-    ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
+    ledger.execute(propose_as_compliance(&ledger, 1, counterparty)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -118,7 +118,7 @@ fn a_held_deposit_takes_no_part_in_book_transfers() {
 
 /// Compliance officers redirect a held deposit by approving a different address.
 #[test]
-fn a_payment_of_a_held_deposit_ends_if_it_is_redirected() {
+fn a_withdrawal_of_a_held_deposit_ends_if_it_is_redirected() {
     let (mut ledger, deposit) = returned();
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
     let refuse = Command::RefuseTransfer { transfer: transfer(1) };
@@ -181,7 +181,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
 fn counterparty_and_hold_messages_match_the_golden_files() {
     let mut ledger = ledger_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
-    ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
+    ledger.execute(propose_as_compliance(&ledger, 1, counterparty)).unwrap();
     let text = ledger.approval_message(proposal_id(1), BEN, Vote::Approve);
     same_text("approve-admit-counterparty.v1.txt", &text);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
@@ -209,7 +209,7 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
         let subject = Subject::AdmitCounterparty(wrong);
         ledger
             .clone()
-            .refused(ask_by_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
+            .refused(propose_as_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
     }
     let counterparties = &ledger.state.counterparties;
     assert_eq!(counterparties.by_tls_key(&right.tls_key, ledger.now), Some(&right));

@@ -264,7 +264,7 @@ fn may_fail(ledger: &TestLedger, signers: &[u8]) -> Result<(), Refusal> {
 }
 
 #[test]
-fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
+fn a_withdrawal_fails_only_if_replaced_signers_have_abstained_too() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     carry_out(&mut ledger, 1, replace(3, 4, [1, 2]));

@@ -14,7 +14,8 @@ use crate::{
     ledger::*,
     names::*,
     screenings::{
-        SERVER, ask_by_compliance, ask_officers, ledger_with_compliance_server, require_check,
+        SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening,
+        require_check,
     },
 };
 use strongroom_domain::{
@@ -102,7 +103,7 @@ pub(crate) fn shrunken() -> TestLedger {
     let fewer = signed(ListRead { removed: [address(DESTINATION)].into(), ..read });
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
-    ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
+    ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
     same_text(
         "approve-accept-list.v1.txt",
         &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
@@ -130,7 +131,7 @@ fn two_officers_can_accept_an_older_file() {
     ledger.wait(1);
     ledger.refused(signed(read(&ledger, &[])), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
-    ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
+    ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     read_list(&mut ledger, &[]);
 }
@@ -295,7 +296,8 @@ fn a_deposit_from_an_unlisted_address_is_credited_while_lists_are_current() {
     let mut ledger = ledger_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&ledger, deposit), None);
-    let lists = ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
+    let lists =
+        propose_screening(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
     ledger.refused(lists, ErrorCode::ScreeningInvalid);
     ledger.wait(2 * FRESH_S);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Service));
@@ -333,7 +335,7 @@ fn a_deposit_from_a_sanctioned_address_needs_the_release_quorum() {
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
     ledger
-        .execute(ask_officers(
+        .execute(propose_screening(
             &ledger,
             1,
             ScreeningSubject::Deposit(deposit),
@@ -357,7 +359,7 @@ fn two_officers_cannot_return_a_deposit_from_a_sanctioned_sender() {
     let to = address(DESTINATION);
     let record = Digest([6; 32]);
     let subject = HoldDeposit { deposit, ending, to, record }.into();
-    ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
+    ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
     ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ScreeningInvalid);
@@ -382,7 +384,7 @@ fn a_deposit_with_unknown_source_addresses_needs_two_officers() {
     let deposit = arrive(&mut ledger, 9, None);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
     ledger
-        .execute(ask_officers(
+        .execute(propose_screening(
             &ledger,
             1,
             ScreeningSubject::Deposit(deposit),

@@ -25,7 +25,7 @@ fn freeze(n: u8, scope: FreezeScope) -> Command {
 }
 
 /// Builds the command that opens proposal `n`, and returns it with the proposal's ID.
-fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
+fn new_proposal(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::from_u128(0xa0 + u128::from(n)));
     let expires_at = ledger.in_an_hour();
     (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
@@ -104,12 +104,13 @@ fn freezing_a_client_does_not_scan_the_accounts() {
 }
 
 #[test]
-fn a_quorum_lifts_a_freeze_and_payments_continue() {
+fn a_quorum_lifts_a_freeze_and_withdrawals_continue() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(freeze(1, FreezeScope::Wallet(LTC_WALLET))).unwrap();
-    let (proposal, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    ledger.execute(ask).unwrap();
+    let (proposal, command) =
+        new_proposal(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.execute(command).unwrap();
     ledger.approve(proposal, &[ANN]);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::Frozen);
     ledger.approve(proposal, &[BEN]);
@@ -122,14 +123,14 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
 }
 
 /// Builds a ledger with three freezes, and an open proposal to lift the first two.
-fn asked_to_lift_two() -> (TestLedger, ProposalId) {
+fn proposed_to_lift_two() -> (TestLedger, ProposalId) {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(freeze(1, FreezeScope::Client(CLIENT))).unwrap();
     ledger.execute(freeze(2, FreezeScope::Wallet(LTC_WALLET))).unwrap();
     ledger.execute(freeze(3, FreezeScope::Wallet(ETH_WALLET))).unwrap();
-    let (proposal, ask) =
-        ask(&ledger, 1, Unfreeze { freezes: [1, 2].map(freeze_id).into() }.into());
-    ledger.execute(ask).unwrap();
+    let (proposal, command) =
+        new_proposal(&ledger, 1, Unfreeze { freezes: [1, 2].map(freeze_id).into() }.into());
+    ledger.execute(command).unwrap();
     (ledger, proposal)
 }
 
@@ -140,7 +141,7 @@ fn in_force(ledger: &TestLedger) -> Vec<FreezeId> {
 
 #[test]
 fn one_proposal_lifts_exactly_the_freezes_that_approvers_read() {
-    let (mut ledger, proposal) = asked_to_lift_two();
+    let (mut ledger, proposal) = proposed_to_lift_two();
     let text =
         ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
     for shown in [freeze_id(1).0, CLIENT.0, freeze_id(2).0, LTC_WALLET.0] {
@@ -152,9 +153,10 @@ fn one_proposal_lifts_exactly_the_freezes_that_approvers_read() {
 
 #[test]
 fn a_freeze_that_was_lifted_meanwhile_does_not_block_the_others() {
-    let (mut ledger, both) = asked_to_lift_two();
-    let (first, ask) = ask(&ledger, 2, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    ledger.execute(ask).unwrap();
+    let (mut ledger, both) = proposed_to_lift_two();
+    let (first, command) =
+        new_proposal(&ledger, 2, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.execute(command).unwrap();
     ledger.approve(first, &[ANN, BEN]);
     ledger.approve(both, &[ANN, BEN]);
     assert_eq!(in_force(&ledger), [freeze_id(3)]);
@@ -165,16 +167,16 @@ fn a_proposal_lifts_a_bounded_number_of_freezes() {
     let mut ledger = TestLedger::with_officers();
     for count in [0, Unfreeze::MAX_FREEZES + 1] {
         let freezes = (0..).map(|n| FreezeId(Uuid::from_u128(n))).take(count).collect();
-        let (_, ask) = ask(&ledger, 1, Unfreeze { freezes }.into());
-        ledger.refused(ask, ErrorCode::CountLimit);
+        let (_, command) = new_proposal(&ledger, 1, Unfreeze { freezes }.into());
+        ledger.refused(command, ErrorCode::CountLimit);
     }
 }
 
 #[test]
 fn only_an_existing_freeze_can_be_lifted() {
     let mut ledger = TestLedger::with_officers();
-    let (_, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    ledger.refused(ask, ErrorCode::FreezeState);
+    let (_, command) = new_proposal(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.refused(command, ErrorCode::FreezeState);
 }
 
 /// Once an attempt is authorized, a signature may exist, so stopping the transfer could no longer
@@ -212,8 +214,8 @@ fn an_officer_halts_a_key_and_a_quorum_releases_it() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(halt(FROST_KEY)).unwrap();
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerKey);
-    let (proposal, ask) = ask(&ledger, 1, ReleaseKey { key: FROST_KEY }.into());
-    ledger.execute(ask).unwrap();
+    let (proposal, command) = new_proposal(&ledger, 1, ReleaseKey { key: FROST_KEY }.into());
+    ledger.execute(command).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     ledger.authorized(1, 1).unwrap();
     ledger.refused(

@@ -135,7 +135,7 @@ fn a_deposit_within_a_discrepancy_is_not_credited_again() {
 #[test]
 fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     let mut ledger = stopped_and_released();
-    let place = format!("difference {}", DiscrepancyId(Uuid::from_u128(2)));
+    let place = format!("discrepancy-{}", DiscrepancyId(Uuid::from_u128(2)));
     let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
     let before = eth_balance(&ledger);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();

@@ -54,10 +54,8 @@ pub static KEYS: Projection = Projection {
             "A change of the signers that hold the key, if one was requested or is under way.",
         )
         .optional(),
-        Column::reason("change_reason",
-            "Why the last attempt to change the signers failed.",
-        )
-        .optional(),
+        Column::reason("change_reason", "Why the last attempt to change the signers failed.")
+            .optional(),
         Column::reason("reason", "Why the key failed or was quarantined.")
             .optional(),
         Column::id("culprit", "The signer that is proven to have cheated.").optional(),

@@ -51,7 +51,7 @@ impl ProposalAction for CreditDiscrepancy {
             asset,
             amount,
             origin: DepositOrigin::Discrepancy,
-            place: format!("difference {discrepancy}"),
+            place: format!("discrepancy-{discrepancy}"),
             block: block.clone(),
             source_addresses: None,
         };

@@ -11,11 +11,43 @@ use crate::{
     ledger::{WithoutContentCheck as _, entry_with_payload},
     rules, screenings,
 };
+use serde_json::Value;
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
-    RecordedEntry, audit::VerifiedState, governance::NEWEST_PROTOCOL_VERSION, policy::EffectKind,
-    proposal::Subject,
+    Reason, RecordedEntry, audit::VerifiedState, governance::NEWEST_PROTOCOL_VERSION,
+    policy::EffectKind, proposal::Subject, reasons,
 };
+
+/// The fields that may contain spaces, as suffixes of a path that starts with the name of the
+/// command or event. Anything else that explains something must be a [`Reason`].
+const FREE_TEXT_FIELDS: &[&str] = &[
+    // Notes that a user types.
+    "/params/note/text",
+    "/freeze/reason",
+    "/freeze.set/reason",
+    "halted/reason",
+    "stopped/reason",
+    "/quarantine-signer/quarantined/reason",
+    "/signer.quarantined/reason",
+    "/request-name/requested/reason",
+    "/account.name-requested/reason",
+    "/resolve-discrepancy/reason",
+    "/reconciliation.discrepancy-resolved/reason",
+    "/abort-reserves/reason",
+    "/reserves.aborted/reason",
+    "/remark-reserves/reason",
+    "/reserves.remarked/reason",
+    // Names that a user chooses. For a refill, `known_as` is `our wallet <id>`, which is a line of
+    // the signed approval message.
+    "/label",
+    "/known_as",
+    "counterparty/name",
+    "/law",
+    // External notations: key expressions and contract function signatures.
+    "/cosigners/key",
+    "/destinations/calls",
+    "/call/function",
+];
 
 /// Renders the logs that the current build produces, in the file format described above.
 fn logs_of_this_build() -> String {
@@ -86,4 +118,46 @@ fn stored_logs_still_verify() {
     let is_missing = |part: &String| !logs.values().any(|text| text.contains(part));
     let missing: Vec<_> = rules.chain(proposals).filter(is_missing).collect();
     assert!(missing.is_empty(), "no stored log has {missing:?}: add a history with it");
+}
+
+/// Asserts that `value` has spaces only in [`FREE_TEXT_FIELDS`], and only reasons from the catalog.
+fn assert_no_prose(path: &str, value: &Value) {
+    match value {
+        Value::String(text) => assert!(
+            !text.contains(' ') || FREE_TEXT_FIELDS.iter().any(|field| path.ends_with(field)),
+            "{path} contains {text:?}: store a `Reason` instead"
+        ),
+        Value::Array(items) => {
+            for item in items {
+                assert_no_prose(path, item);
+            }
+        }
+        Value::Object(fields) => {
+            // A parameter named `reason` wraps its value in a type tag.
+            if path.ends_with("/reason") && !path.ends_with("/params/reason") {
+                let reason: Reason = serde_json::from_value(value.clone()).unwrap();
+                let is_known = reasons::templates().any(|template| template.code == reason.code());
+                assert!(is_known, "{path}: define `{}` in domain/src/reasons", reason.code());
+            }
+            for (name, field) in fields {
+                assert!(!name.contains(' '), "{path} has the key {name:?}");
+                assert_no_prose(&format!("{path}/{name}"), field);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// Replay compares events byte for byte, so a stored sentence could never be reworded.
+#[test]
+fn stored_logs_contain_no_generated_prose() {
+    for line in stored_logs().values().flat_map(|text| text.lines()) {
+        let payload = line.splitn(3, ' ').last().unwrap();
+        let elements: Vec<Value> = serde_json::from_str(payload).unwrap();
+        let (command, events) = elements.split_first().unwrap();
+        assert_no_prose("", command);
+        for event in events {
+            assert_no_prose(&format!("/{}", event[1].as_str().unwrap()), &event[2]);
+        }
+    }
 }

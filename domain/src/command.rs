@@ -337,6 +337,27 @@ pub enum Command {
     RemarkReserves(reserves::Remarked),
 }
 
+impl Command {
+    /// Returns the reason that the command records, which must
+    /// [fit in the log](Reason::fits_in_log). The reasons in an offline session are signed, so they
+    /// are limited when the session is parsed instead.
+    pub const fn reason_mut(&mut self) -> Option<&mut Reason> {
+        if let Self::FailCeremony { reason, .. }
+        | Self::RetryKeyChange { reason, .. }
+        | Self::FailKeyChange { reason, .. }
+        | Self::QuarantineKey { quarantined: Quarantined { reason, .. }, .. }
+        | Self::LoseSigner { reason, .. }
+        | Self::RecordRefusal { refused: AttemptRefused { reason, .. }, .. }
+        | Self::FailTransfer { reason, .. }
+        | Self::FailTransferOnChain { reason, .. } = self
+        {
+            Some(reason)
+        } else {
+            None
+        }
+    }
+}
+
 /// The wallet funds that are reserved for a transfer, so that no other transfer uses them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

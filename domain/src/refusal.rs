@@ -77,7 +77,7 @@ error_codes! {
     GovernanceSignature = "governance-signature",
     /// The rollback certificate doesn't authorize continuing the log from this entry.
     LogRollback = "log-rollback",
-    /// The command's events would exceed the size limit of an entry.
+    /// The command's events would exceed the size limit of an entry, or its reason is too large.
     EntrySize = "entry-size",
     /// The user is unknown or lacks the required role.
     RoleMissing = "role-missing",

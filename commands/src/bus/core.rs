@@ -99,7 +99,11 @@ impl Core {
         if let Some(reason) = self.stopped.borrow().clone() {
             return Err(CommandError::Corrupt { reason });
         }
-        let Request { command, actor, idempotency, subject } = request;
+        let Request { mut command, actor, idempotency, subject } = request;
+        // A reason can come from a signer or a node, which must not be able to block the command.
+        if let Some(reason) = command.reason_mut() {
+            *reason = reason.clone().truncated_for_log();
+        }
         let now = self.now();
         let mut outcome = Outcome { subject, events: Vec::new(), refusal: None, position: None };
         let decided = strongroom_chains::admit(&self.state, &command, now);

@@ -91,9 +91,12 @@ use proposal::NewProposal;
 /// Returns a [`Refusal`] if the command breaks a rule. No events result in that case.
 pub fn decide(
     state: &State,
-    command: Command,
+    mut command: Command,
     now: Timestamp,
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
+    if command.reason_mut().is_some_and(|reason| !reason.fits_in_log()) {
+        return ErrorCode::EntrySize.refuse(reasons::reason_too_large());
+    }
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
     let events = batch::with_members(state, events_of(state, command, now)?)?.0;

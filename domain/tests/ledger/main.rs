@@ -52,6 +52,7 @@ mod policy;
 mod prices_and_discrepancies;
 mod properties;
 mod pruning;
+mod reason_limits;
 mod reorgs;
 mod reserves;
 mod rollback;

@@ -19,7 +19,13 @@ use std::{
 };
 use strongroom_commands::{Bus, CommandError, LogClock, Request, bus::Snapshot};
 use strongroom_commands_testkit::BusExt;
-use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, approval_message::Vote};
+use strongroom_domain::{
+    Actor, Bytes, Command, ProposalId, Refusal, Timestamp,
+    approval_message::Vote,
+    key::{Protocol, RoundPublished},
+    reasons,
+    signer::Reachability,
+};
 use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, clock, signer};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, PAGE_LIMIT, Position, ReadLog, Record,
@@ -171,12 +177,23 @@ async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
 #[tokio::test]
 async fn a_command_too_large_for_an_entry_is_refused() {
     let (bus, wallet) = funded(memory(), 1000).await;
-    bus.run(reach_signer(&bus)).await;
-    let too_large =
-        Command::LoseSigner { signer: signer(1), reason: "a".repeat(1024 * 1024).into() };
+    let key = bus.approve_key(Protocol::FrostSecp256k1Tr, vec![signer(1), signer(2)]).await;
+    let package = Bytes(vec![7; 1024 * 1024]);
+    let published = RoundPublished { signer: signer(1), epoch: 1, round: 1, package };
+    let too_large = Command::PublishRound { key, published };
     let refused = bus.try_run(too_large).await.unwrap_err();
     assert_eq!(refused_by(&refused), "entry-size");
     bus.execute(withdrawal(&wallet, 500)).await.unwrap();
+    assert_replays(&bus).await;
+}
+
+#[tokio::test]
+async fn a_failure_with_an_oversized_reason_is_still_recorded() {
+    let (bus, _) = funded(memory(), 1000).await;
+    bus.run(reach_signer(&bus)).await;
+    let reason = reasons::stopped_by_security_officer(ANN, &"a".repeat(1024 * 1024));
+    bus.run(Command::LoseSigner { signer: signer(1), reason }).await;
+    assert_eq!(bus.read(|state| state.signers[&signer(1)].reach), Reachability::Unreachable);
     assert_replays(&bus).await;
 }
 

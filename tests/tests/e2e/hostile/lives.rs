@@ -5,7 +5,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use strongroom_chains::{WalletContext, ethereum, family};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::governance::UserChange;
@@ -14,6 +13,7 @@ use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::transfer::Confirmed;
+use strongroom_domain::{Bytes, approval_message::Vote};
 use strongroom_domain::{
     Command, ErrorCode, FreezeId, Network, ProposalId, Spends, Timestamp, TransferId,
 };
@@ -375,12 +375,13 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
 #[test]
 fn a_long_push_is_written_to_disk_in_parts() {
     let mut cluster = Cluster::start(clock());
-    let reason = "x".repeat(200_000);
-    for _ in 0..8 {
+    // Each report takes 64 KiB, because its command and its event both have the attestation in hex.
+    for _ in 0..50 {
         let signer = cluster.id(1);
-        let report = cluster.report(signer);
+        let mut report = cluster.report(signer);
+        report.enclave = Some(Bytes(vec![7; 16 * 1024]));
         cluster.ledger.run(Command::ReachSigner { signer, report });
-        cluster.ledger.run(Command::LoseSigner { signer, reason: reason.clone().into() });
+        cluster.ledger.run(Command::LoseSigner { signer, reason: any_failure() });
     }
     drop(cluster.reader(0));
     cluster.restart(0);

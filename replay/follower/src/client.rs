@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 const SIGNATURE_VALID_S: u64 = 30;
 
 /// Signs a text with Ed25519.
-pub type Sign = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
+pub type Sign = Arc<dyn Fn(&str) -> Bytes + Send + Sync>;
 
 /// The identity that requests have.
 pub enum Identity {
@@ -199,7 +199,7 @@ impl Client {
         let base = format!(
             "\"@method\": {method}\n\"@target-uri\": {target}\n{lines}\"@signature-params\": {params}"
         );
-        let signature = sign(&base).map_err(AskError::Unavailable)?;
+        let signature = sign(&base);
         insert(headers, "signature-input", &format!("sig={params}"))?;
         insert(headers, "signature", &format!("sig=:{}:", STANDARD.encode(signature.0)))
     }

@@ -116,7 +116,7 @@ impl CustodyClient {
         let (log, _) = self.unsigned()?;
         let text = self.read(|state| approval_message::screening(state, log, &result));
         if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
-            *signed = self.sign(signed, &text)?;
+            *signed = self.sign(signed, &text);
         }
         self.record("/api/v1/screenings", &json!({ "result": result })).await
     }
@@ -124,14 +124,14 @@ impl CustodyClient {
     /// Signs what was read of a list, and has it recorded. `read` is without a signature.
     pub(crate) async fn read_list(&self, read: ListRead) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
-        let signed = self.sign(&read.signed, &approval_message::list_read(log, &read))?;
+        let signed = self.sign(&read.signed, &approval_message::list_read(log, &read));
         self.record("/api/v1/lists", &json!({ "read": ListRead { signed, ..read } })).await
     }
 
     /// Signs what was done with personal data, and has it recorded. `done` is without a signature.
     pub(crate) async fn record_subject(&self, done: subjects::Command) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
-        let signed = self.sign(done.signed(), &approval_message::personal_data(log, &done))?;
+        let signed = self.sign(done.signed(), &approval_message::personal_data(log, &done));
         self.record("/api/v1/erasures", &json!({ "done": done.with(signed) })).await
     }
 
@@ -144,7 +144,7 @@ impl CustodyClient {
         let (log, unsigned) = self.unsigned()?;
         let author = clients::ClientStatusAuthor::Server(unsigned.clone());
         let set = ClientStatusSet { client, status, record: None, author };
-        let signed = self.sign(&unsigned, &approval_message::client_status(log, &set))?;
+        let signed = self.sign(&unsigned, &approval_message::client_status(log, &set));
         let body = json!({ "client": client, "status": set.status, "signed": signed });
         self.record("/api/v1/client-statuses", &body).await
     }

@@ -164,8 +164,7 @@ impl CustodyConnection {
         contents: &BTreeMap<AttestedFact, Digest>,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
-        let signed =
-            self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents))?;
+        let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents));
         let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
         self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
     }
@@ -191,13 +190,8 @@ impl CustodyConnection {
     }
 
     /// Signs `text` with this service account's key, and returns `unsigned` with the signature.
-    pub fn sign(
-        &self,
-        unsigned: &ServiceAccountSignature,
-        text: &str,
-    ) -> Result<ServiceAccountSignature, StepError> {
-        let signature = (self.0.sign)(text).map_err(StepError::unavailable)?;
-        Ok(ServiceAccountSignature { signature, ..*unsigned })
+    pub fn sign(&self, unsigned: &ServiceAccountSignature, text: &str) -> ServiceAccountSignature {
+        ServiceAccountSignature { signature: (self.0.sign)(text), ..*unsigned }
     }
 
     /// Reads a report of the custody server. Nothing proves what it says.

@@ -93,7 +93,7 @@ impl<'a> LogWatch<'a> {
             Some(Arc::new(Sealer::open_or_create(&data.join(ALERTS_DIRECTORY), passphrase)?))
         };
         let key = ApprovalKey::open(&config.key, passphrase)?;
-        let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
+        let sign = Arc::new(move |text: &str| key.sign(text));
         let server = config.server.clone();
         let genesis = config.genesis;
         let service_account = config.service_account;

@@ -224,7 +224,7 @@ impl VaspServers {
         let losses = Losses::default();
         let server = custody_server(Arc::clone(&ledger), losses.clone()).await;
         let data = directory.path().to_owned();
-        let sign = |text: &str| Ok::<_, String>(sign(&key_of(SERVER.0), text));
+        let sign = |text: &str| sign(&key_of(SERVER.0), text);
         let service_account = SERVER;
         let sign = Arc::new(sign);
         let settings =

@@ -125,7 +125,7 @@ impl Running {
     pub(crate) fn service_account(&self, id: UserId, seed: u8) -> Client {
         let sign = move |text: &str| {
             let signature = seeded(seed).sign(text.as_bytes());
-            Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))
+            Bytes(signature.to_bytes().to_vec())
         };
         Client::new(&self.origin(), Identity::ServiceAccount { id, sign: Arc::new(sign) }).unwrap()
     }

@@ -115,7 +115,8 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
     readable.find_map(|(_, labeled)| context.label(labeled))
 }
 
-/// `0.50000000 LTC (50000000 litoshi)` becomes `0.5 LTC`, and `a value of 150 minor units` becomes `1.50 USD`.
+/// `0.50000000 LTC (50000000 litoshi)` becomes `0.5 LTC`, and
+/// `a value of 1.50 (150 minor units)` becomes `1.50 USD`.
 fn with_short_amounts(fact: &str, currency: &str) -> String {
     let words: Vec<&str> = fact.split(' ').collect();
     let mut rest = words.as_slice();
@@ -131,9 +132,10 @@ fn with_short_amounts(fact: &str, currency: &str) -> String {
 
 /// The short form of the amount with which these words begin, and how many words it replaces.
 fn leading_amount(words: &[&str], currency: &str) -> Option<(String, usize)> {
-    if let ["a", "value", "of", cents, "minor", last, ..] = words {
-        let number = with_commas(&cents.parse::<Amount>().ok()?.with_decimals(CENTS));
-        return Some((format!("{number} {currency}{}", last.strip_prefix("units")?), 6));
+    if let ["a", "value", "of", _, cents, "minor", last, ..] = words {
+        let number =
+            with_commas(&cents.strip_prefix('(')?.parse::<Amount>().ok()?.with_decimals(CENTS));
+        return Some((format!("{number} {currency}{}", last.strip_prefix("units)")?), 7));
     }
     let [number, symbol, base_units, unit @ ..] = words else { return None };
     let is_amount = number.contains('.') && base_units.strip_prefix('(')?.parse::<Amount>().is_ok();
@@ -156,7 +158,7 @@ mod tests {
         for (fact, expected) in [
             ("at most 1000.00000000 LTC (100000000000 litoshi); only", "at most 1,000 LTC; only"),
             ("0.000001 USDC (1 base units) (max-fee)", "0.000001 USDC (max-fee)"),
-            ("up to a value of 1000050 minor units, then", "up to 10,000.50 USD, then"),
+            ("up to a value of 10000.50 (1000050 minor units), then", "up to 10,000.50 USD, then"),
             ("at most 20 transfers (velocity)", "at most 20 transfers (velocity)"),
         ] {
             assert_eq!(with_short_amounts(fact, "USD"), expected);

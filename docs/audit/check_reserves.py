@@ -5,6 +5,7 @@ CLIENT-FILE says what the institution owes you, and proves that its published to
 epoch's `epoch.receipt`. Without it, compare the printed root with the published one. Written from
 docs/audit/reserves.md, shares no code with Strongroom, and needs nothing but Python 3.9."""
 import base64, hashlib, hmac, json, struct, sys, uuid
+from decimal import Decimal
 
 CHUNKS = 2
 sha = lambda data: hashlib.sha256(data).digest()
@@ -59,8 +60,8 @@ for claim in claims:
         found = climb(parameters, tree["depth"], chunk, commitment)
         found == (units(tree["owed"]), fixed(tree["root"])) or sys.exit(f"{asset}: not in the epoch's total")
     sum(int(chunk["amount"]) for chunk in chunks) == int(claim["amount"]) or sys.exit("the chunks don't add up")
-    whole, rest = divmod(int(claim["amount"]), 10 ** tree["decimals"])
-    print(f"{asset}: you are owed {whole}.{rest:0{tree['decimals']}}, and the total of {tree['owed']} units contains it")
+    owed, total = (Decimal(f"{int(amount)}e-{tree['decimals']}") for amount in (claim["amount"], tree["owed"]))
+    print(f"{asset}: you are owed {owed:f}, and the total of {total:f} contains it")
 
 lines = (text(t["asset"]) + bytes([t["depth"]]) + units(t["owed"]) + fixed(t["root"]) for t in head["assets"])
 root = tagged(b"epoch", tagged(b"assets", b"".join(lines)) + fixed(head["reserves"])).hex()

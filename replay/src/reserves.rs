@@ -358,6 +358,8 @@ fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<()
                 addresses.filter_map(|address| unmatched.remove(&(address.clone(), *asset)));
             let own = own_balances.try_fold(Amount::ZERO, Amount::checked_add).unwrap_or_default();
             if own < *chain {
+                let tokens = state.tokens();
+                let [chain, own] = [*chain, own].map(|amount| tokens.quantity(amount, *asset));
                 return Err(bad(format!(
                     "wallet {wallet} has {chain} of {asset} in the proof, but {own} by your \
                      balances"

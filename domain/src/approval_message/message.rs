@@ -13,7 +13,7 @@ use crate::{
     attestation::AttestedFact,
     call::Function,
     freeze::FreezeScope,
-    policy::{EffectKind, Label, Requirement},
+    policy::{CENTS, EffectKind, Label, Requirement},
     screening::{ScreeningCheck, ScreeningSubject},
     wallet::OutPoint,
 };
@@ -157,6 +157,12 @@ impl Phrase {
     /// Renders an amount with its unit: `0.50000000 LTC (50000000 litoshi)`.
     pub(crate) fn quantity(tokens: &Tokens, amount: Amount, asset: Asset) -> Self {
         Self::validated(&tokens.quantity(amount, asset))
+    }
+
+    /// Renders a value in the policy's reference currency: `a value of 1.50 (150 minor units)`.
+    pub(crate) fn fiat_value(minor_units: Amount) -> Self {
+        let value = minor_units.with_decimals(CENTS);
+        Self::validated(&format!("a value of {value} ({minor_units} minor units)"))
     }
 
     /// Renders a token's name and contract.

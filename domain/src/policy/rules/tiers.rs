@@ -92,7 +92,7 @@ impl RuleKind for Tiers {
         let tier = |ApprovalTier { up_to, require, delay_s }: &ApprovalTier| {
             let limit = match self.measure {
                 Measure::AssetAmount(asset) => Phrase::quantity(tokens, *up_to, asset),
-                Measure::ReferenceValue => phrase!("a value of {} minor units", up_to),
+                Measure::ReferenceValue => Phrase::fiat_value(*up_to),
             };
             let waits = (*delay_s > 0).then(|| phrase!(" and waits {}", duration(*delay_s)));
             phrase!("up to {} needs {}{}", limit, describe(require), waits)

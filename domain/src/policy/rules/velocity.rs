@@ -231,7 +231,7 @@ impl VelocityLimit {
             Self::Amount { asset, units } => {
                 phrase!("{} of {}", Phrase::quantity(tokens, units, asset), asset)
             }
-            Self::Value { minor_units } => phrase!("a value of {} minor units", minor_units),
+            Self::Value { minor_units } => Phrase::fiat_value(minor_units),
             Self::Count { transfers } => phrase!("{} transfers", transfers),
         }
     }

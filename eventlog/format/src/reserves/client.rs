@@ -90,7 +90,7 @@ pub enum ClientError {
     #[error("the claim in {0} must have {CHUNKS} parts in different slots")]
     Chunks(String),
     /// A claim's parts don't add up to its amount.
-    #[error("the parts of the claim in {asset} don't add up to {amount}")]
+    #[error("the parts of the claim in {asset} don't add up to its stated amount")]
     Sum { asset: String, amount: u128 },
     /// A part's Merkle path doesn't lead to the asset's root and total. Parts are numbered from 1.
     #[error(

@@ -129,7 +129,9 @@ impl Narrator<'_> {
             needed(quorums),
             format!("Policy version {policy_version}. Votes count until {expires_at}."),
         ];
-        if let Subject::Transfer(ProposedTransfer { known_as, rules, unusual, .. }) = subject {
+        if let Subject::Transfer(ProposedTransfer { intent, known_as, rules, unusual, .. }) =
+            subject
+        {
             lines.push(format!("The destination is known as {known_as}."));
             lines.push(format!("Rules that were checked: {}.", listed(rules)));
             lines.extend(unusual.iter().map(|circumstance| match circumstance {
@@ -137,7 +139,8 @@ impl Narrator<'_> {
                     "Unusual: the first payment to this destination.".into()
                 }
                 TransferAnomaly::LargestAmount { so_far } => {
-                    format!("Unusual: the largest payment there so far was {so_far} base units.")
+                    let so_far = self.quantity(*so_far, intent.asset);
+                    format!("Unusual: the largest withdrawal there so far was {so_far}.")
                 }
                 TransferAnomaly::UnknownAmounts => {
                     "Unusual: earlier payments there went to an unlisted address.".into()

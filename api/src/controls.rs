@@ -15,7 +15,7 @@ use strongroom_commands::{
 use strongroom_domain::Timestamp;
 use strongroom_projections::{
     Projections, QueryError,
-    evidence::{Control, EvidenceReport, parse_moment, read_controls},
+    evidence::{Control, ControlError, EvidenceReport, parse_moment, read_controls},
 };
 use tokio::time::Instant;
 
@@ -40,10 +40,14 @@ struct Inner {
 
 impl Controls {
     /// Reads the controls in a directory, or says what is wrong with one of them.
-    pub fn open(directory: &Path, bus: Bus, projections: Projections) -> Result<Self, String> {
+    pub fn open(
+        directory: &Path,
+        bus: Bus,
+        projections: Projections,
+    ) -> Result<Self, ControlError> {
         let (controls, errors) = read_controls(directory);
-        match errors.first() {
-            Some(error) => Err(error.to_string()),
+        match errors.into_iter().next() {
+            Some(error) => Err(error),
             None => {
                 Ok(Self(Arc::new(Inner { bus, projections, controls, newest: Mutex::default() })))
             }

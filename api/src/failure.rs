@@ -55,7 +55,7 @@ pub enum Failure {
     #[error("this invitation isn't valid, or was used: ask for a new one")]
     InvitationRefused,
     #[error("the request's signature isn't accepted: {0}")]
-    RequestSignature(&'static str),
+    RequestSignature(SignatureError),
     /// The caller has created too much within a day.
     #[error(
         "this caller can create {per_day} accounts, addresses, withdrawals and other things a day: try again in \
@@ -79,6 +79,63 @@ pub enum Failure {
     /// Corrupt: the server stops.
     #[error("{0}")]
     Corrupt(String),
+}
+
+/// Why an HTTP message signature (RFC 9421) or its content digest (RFC 9530) was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum SignatureError {
+    #[error("Signature-Input must be a single list of components with its parameters")]
+    MalformedInput,
+    #[error("Signature must have the form `label=:…:`, with the same label as Signature-Input")]
+    MalformedSignature,
+    #[error("the only supported parameters are created, expires, nonce, keyid and alg=\"ed25519\"")]
+    UnsupportedParameter,
+    #[error("`{parameter}` is required, and must be a Unix time in seconds")]
+    MissingTime { parameter: &'static str },
+    #[error("`nonce` is required, and must be a unique string of 16 to 128 characters")]
+    MissingNonce,
+    #[error("`keyid` is required, and must be the service account's ID")]
+    MissingKeyId,
+    #[error("`created` is in the future. Check the service account's clock")]
+    CreatedInFuture,
+    #[error("the signature has expired. Sign the request again")]
+    Expired,
+    #[error("`expires` must be 1 to 60 seconds after `created`")]
+    InvalidLifetime,
+    #[error("the signature must cover \"{component}\"")]
+    NotCovered { component: &'static str },
+    #[error(
+        "the signature must cover \"@target-uri\", or \"@authority\", \"@path\" and \"@query\""
+    )]
+    TargetNotCovered,
+    #[error("every covered component must be a string")]
+    ComponentNotString,
+    #[error("covered components can't have parameters")]
+    ComponentWithParameters,
+    #[error("a component is covered more than once")]
+    DuplicateComponent,
+    #[error("a covered component is neither a lowercase header name nor a supported `@` name")]
+    UnknownComponent,
+    #[error("a covered header isn't ASCII text")]
+    HeaderNotText,
+    #[error("a covered header is missing")]
+    MissingHeader,
+    #[error("a request with a body requires a signed Content-Digest header")]
+    MissingDigest,
+    #[error("Content-Digest must have the form `sha-256=:…:`")]
+    MalformedDigest,
+    #[error("Content-Digest must use sha-256 or sha-512")]
+    UnsupportedDigest,
+    #[error("the body doesn't match Content-Digest")]
+    DigestMismatch,
+    #[error("this nonce was used before. Generate a new one for each request")]
+    NonceReused,
+    /// The service account is unknown or expired, or the signature or source address is wrong. An
+    /// unauthenticated caller must not learn which.
+    #[error(
+        "no service account is authorized to send this request. Check its key, allowed networks and expiry"
+    )]
+    Unauthorized,
 }
 
 impl From<CommandError> for Failure {

@@ -28,13 +28,18 @@ pub struct Contact {
 #[serde(try_from = "String", into = "String")]
 pub struct EmailAddress(pub(crate) lettre::Address);
 
-impl TryFrom<String> for EmailAddress {
-    type Error = &'static str;
+/// The string isn't an [`EmailAddress`]. It may be personal data, so the error doesn't quote it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("expected an ASCII e-mail address, such as anna@example.com")]
+pub struct InvalidEmailAddress;
 
-    fn try_from(text: String) -> Result<Self, &'static str> {
+impl TryFrom<String> for EmailAddress {
+    type Error = InvalidEmailAddress;
+
+    fn try_from(text: String) -> Result<Self, InvalidEmailAddress> {
         let is_visible = text.bytes().all(|byte| byte.is_ascii_graphic());
         let address = lettre::Address::try_from(text).ok().filter(|_| is_visible);
-        address.map(Self).ok_or("write an e-mail address like anna@example.com, in ASCII")
+        address.map(Self).ok_or(InvalidEmailAddress)
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) fn markup(template: &impl Template) -> Markup {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_api::failure::Failure;
+
     use super::{Template, markup};
 
     #[derive(Template)]
@@ -59,12 +61,12 @@ mod tests {
     #[derive(Template)]
     #[template(ext = "html", source = "<p>{{ cell.clone()? }}")]
     struct ShownCell {
-        cell: Result<u8, String>,
+        cell: Result<u8, Failure>,
     }
 
     #[test]
     fn a_part_that_fails_says_why() {
-        let shown = markup(&ShownCell { cell: Err("<corrupt>".to_owned()) }).0;
+        let shown = markup(&ShownCell { cell: Err(Failure::Corrupt("<corrupt>".to_owned())) }).0;
         assert!(shown.contains("can’t be shown") && shown.contains("&lt;corrupt&gt;"), "{shown}");
     }
 

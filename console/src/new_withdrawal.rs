@@ -162,7 +162,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
             }
         }
         Ok(None) => {}
-        Err(mistake) => mistakes.client = mistake,
+        Err(error) => error.hint().clone_into(&mut mistakes.client),
     }
     let preview = match &payer {
         Some(payer) => check_form(&context, &form, payer, &mut mistakes).await?,
@@ -186,8 +186,25 @@ async fn read_candidates(
     context.named_where(&CLIENTS, filter).await
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum ClientLookupError {
+    NotFound,
+    Ambiguous,
+}
+
+impl ClientLookupError {
+    const fn hint(self) -> &'static str {
+        match self {
+            Self::NotFound => {
+                "No client has this name. Type another part of it, or the client’s ID."
+            }
+            Self::Ambiguous => "Several clients fit. Type more, or choose one from the list.",
+        }
+    }
+}
+
 /// Finds the id of the only client that the text can mean. It never guesses between several.
-fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, String> {
+fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, ClientLookupError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -199,10 +216,8 @@ fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, String> 
         clients.iter().filter(|client| client.name.to_lowercase().contains(&part)).collect();
     match matches.as_slice() {
         [client] => Ok(Some(client.id.clone())),
-        [] => {
-            Err("No client has this name. Type another part of it, or the client’s ID.".to_owned())
-        }
-        _ => Err("Several clients fit. Type more, or choose one from the list.".to_owned()),
+        [] => Err(ClientLookupError::NotFound),
+        _ => Err(ClientLookupError::Ambiguous),
     }
 }
 
@@ -451,8 +466,8 @@ mod tests {
             });
         assert_eq!(find_client(&clients, "kal"), Ok(Some("3".to_owned())));
         assert_eq!(find_client(&clients, "Müller AG …2"), Ok(Some("2".to_owned())));
-        assert!(find_client(&clients, "Müller AG").is_err());
-        assert!(find_client(&clients, "Orion").is_err());
+        assert_eq!(find_client(&clients, "Müller AG"), Err(ClientLookupError::Ambiguous));
+        assert_eq!(find_client(&clients, "Orion"), Err(ClientLookupError::NotFound));
     }
 
     #[test]

@@ -12,7 +12,7 @@ mod tokens;
 pub use credentials::{
     Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, Session, SignedIn, Users,
 };
-pub use network::{allows, network, network_of};
+pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;
 pub use tokens::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, role_of};
 

@@ -4,14 +4,21 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+/// Why a string isn't a range of IP addresses.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum IpRangeError {
+    #[error(
+        "`{input}` isn't a network. Use an IP address or CIDR notation, such as 10.1.0.0/16 or 2001:db8::/32"
+    )]
+    Malformed { input: String },
+    #[error("`{range}` has host bits set. Use {} or {}/{}", range.trunc(), range.addr(), range.max_prefix_len())]
+    HostBitsSet { range: IpNet },
+}
+
 /// Reads a network or a single address. `10.1.2.3/16` is refused, because either the network or the host
 /// may be meant.
-pub fn network(text: &str) -> Result<IpNet, String> {
-    let malformed = || {
-        format!(
-            "`{text}` isn't a network: write one like 10.1.0.0/16 or 2001:db8::/32, or an address"
-        )
-    };
+pub fn network(text: &str) -> Result<IpNet, IpRangeError> {
+    let malformed = || IpRangeError::Malformed { input: text.to_owned() };
     let range = match text.parse::<IpNet>() {
         Ok(range) => range,
         Err(_) => IpNet::from(text.parse::<IpAddr>().map_err(|_| malformed())?),
@@ -19,12 +26,7 @@ pub fn network(text: &str) -> Result<IpNet, String> {
     if range.trunc() == range {
         return Ok(range);
     }
-    Err(format!(
-        "`{text}` is an address in a network: write {} or {}/{}",
-        range.trunc(),
-        range.addr(),
-        range.max_prefix_len()
-    ))
+    Err(IpRangeError::HostBitsSet { range })
 }
 
 /// Returns the addresses that one caller can have: a single IPv4 address, or an IPv6 network of 64 bits

@@ -19,7 +19,7 @@ use strongroom_domain::{
     transfer::{Transfer, TransferRequest},
 };
 use strongroom_store::Record;
-use strongroom_transport::codes::Scan;
+use strongroom_transport::codes::{CodeError, Scan};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
@@ -69,34 +69,47 @@ const MAX_OFFLINE_SESSION: usize = 1024 * 1024;
 #[serde(try_from = "Value")]
 struct RecordOfflineSession(OfflineSessionCompleted);
 
-impl TryFrom<Value> for RecordOfflineSession {
-    type Error = String;
+/// Why a request body isn't a [`RecordOfflineSession`].
+#[derive(Debug, thiserror::Error)]
+enum SessionBodyError {
+    #[error("there are more codes to scan")]
+    Incomplete,
+    #[error("the signer's responses exceed 1 MiB")]
+    TooLarge,
+    #[error(transparent)]
+    Code(CodeError),
+    #[error(transparent)]
+    Json(serde_json::Error),
+}
 
-    fn try_from(body: Value) -> Result<Self, String> {
+impl TryFrom<Value> for RecordOfflineSession {
+    type Error = SessionBodyError;
+
+    fn try_from(body: Value) -> Result<Self, SessionBodyError> {
         let completed_session = match body.get("codes") {
             Some(codes) => serde_json::from_slice(&join(codes)?),
             None => serde_json::from_value(body),
         };
-        completed_session.map(Self).map_err(|error| error.to_string())
+        completed_session.map(Self).map_err(SessionBodyError::Json)
     }
 }
 
 /// Joins what a scanner read.
-fn join(codes: &Value) -> Result<Vec<u8>, String> {
+fn join(codes: &Value) -> Result<Vec<u8>, SessionBodyError> {
     let mut scan = Scan::default();
-    let mut reason = "there are more codes: scan on".to_owned();
+    let mut last_error = SessionBodyError::Incomplete;
     for code in codes.as_array().into_iter().flatten().filter_map(Value::as_str) {
         match scan.take(code) {
             Ok(Some(data)) if data.len() > MAX_OFFLINE_SESSION => {
-                return Err("the responses are too long".to_owned());
+                return Err(SessionBodyError::TooLarge);
             }
             Ok(Some(data)) => return Ok(data),
             Ok(None) => {}
             // The next code may be right.
-            Err(error) => reason = error.to_string(),
+            Err(error) => last_error = SessionBodyError::Code(error),
         }
     }
-    Err(reason)
+    Err(last_error)
 }
 
 /// The medium on which custodians carry the checkpoints.

@@ -18,7 +18,7 @@ use crate::{
     application::{Application, MAX_PSBT_BYTES},
     caller::{Caller, Credential},
     concurrency::SlotOwner,
-    failure::Failure,
+    failure::{Failure, SignatureError},
     sign_in::{
         CurrentSession, Peer, PresentedToken,
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
@@ -111,9 +111,7 @@ async fn signed_body(shared: &Shared, parts: &Parts, body: Body) -> Result<Body,
     if parts.headers.contains_key(CONTENT_DIGEST) {
         check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
     } else if !body.is_empty() {
-        return Err(Failure::RequestSignature(
-            "send the header Content-Digest with the body, and sign it",
-        ));
+        return Err(Failure::RequestSignature(SignatureError::MissingDigest));
     }
     Ok(Body::from(body))
 }

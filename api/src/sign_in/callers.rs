@@ -15,11 +15,8 @@ use super::{
 use crate::access::{Method, allows};
 use crate::{
     caller::{Caller, Credential},
-    failure::Failure,
+    failure::{Failure, SignatureError},
 };
-
-/// The response to every signature that isn't by a service account in force.
-pub(super) const SERVICE_ACCOUNT_REFUSED: &str = "no service account of the governance configuration can send this request: check its key, network and expiry";
 
 /// The hash of an API token, and the address that sent it. WebSockets keep it, to check it again.
 #[derive(Clone)]
@@ -102,7 +99,7 @@ impl SignIn {
             ClaimedSignature::read(&request.headers, now).map_err(Failure::RequestSignature)?;
         let refused = |reason: &'static str| {
             tracing::warn!(service_account = %claimed.service_account, %from, reason, "refused a signed request");
-            Failure::RequestSignature(SERVICE_ACCOUNT_REFUSED)
+            Failure::RequestSignature(SignatureError::Unauthorized)
         };
         let service_account = self.governance.service_account(claimed.service_account);
         let service_account = service_account
@@ -116,11 +113,11 @@ impl SignIn {
             uri: &request.uri,
             headers: &request.headers,
         };
-        claimed.verify(&key, &parts).map_err(|reason| {
-            if reason == SERVICE_ACCOUNT_REFUSED {
+        claimed.verify(&key, &parts).map_err(|error| {
+            if error == SignatureError::Unauthorized {
                 refused("the signature is wrong")
             } else {
-                Failure::RequestSignature(reason)
+                Failure::RequestSignature(error)
             }
         })?;
         if now >= service_account.expires_at {
@@ -140,7 +137,7 @@ impl SignIn {
         }
         // Last, so that an attacker can't use up the service account's nonces.
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
-            return Err(Failure::RequestSignature("this nonce was used before: choose a new one"));
+            return Err(Failure::RequestSignature(SignatureError::NonceReused));
         }
         let scopes = service_account.scopes.iter().map(ToString::to_string).collect();
         let via = Credential::ServiceAccount { scopes };

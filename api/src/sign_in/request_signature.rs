@@ -10,6 +10,8 @@ use sfv::{BareItem, Dictionary, FieldType as _, InnerList, ListEntry, Parser};
 use sha2::{Digest as _, Sha256, Sha512};
 use strongroom_domain::{Timestamp, UserId};
 
+use crate::failure::SignatureError;
+
 /// The longest time for which a signature can be valid, in seconds. The server must remember its nonce for so long.
 pub const MAX_S: u64 = 60;
 /// How far a service account's clock can be ahead, in seconds.
@@ -32,21 +34,23 @@ pub struct ClaimedSignature {
 
 impl ClaimedSignature {
     /// Refuses signatures that wouldn't be enough even if they were right.
-    pub fn read(headers: &HeaderMap, now: Timestamp) -> Result<Self, &'static str> {
-        const INPUT_ERROR: &str =
-            "Signature-Input must be one list of components with its parameters";
-        const SIGNATURE_ERROR: &str =
-            "write Signature like `label=:…:`, with the label of Signature-Input";
+    pub fn read(headers: &HeaderMap, now: Timestamp) -> Result<Self, SignatureError> {
         let only_entry = |field| {
             let mut entries = dictionary(headers, field)?.into_iter();
             entries.next().filter(|_| entries.next().is_none())
         };
-        let (label, input) = only_entry(SIGNATURE_INPUT).ok_or(INPUT_ERROR)?;
-        let ListEntry::InnerList(input) = input else { return Err(INPUT_ERROR) };
-        let (signed, value) = only_entry(SIGNATURE).ok_or(SIGNATURE_ERROR)?;
-        let ListEntry::Item(value) = value else { return Err(SIGNATURE_ERROR) };
-        let BareItem::ByteSequence(bytes) = value.bare_item else { return Err(SIGNATURE_ERROR) };
-        let signature = bytes.try_into().ok().filter(|_| signed == label).ok_or(SIGNATURE_ERROR)?;
+        let (label, input) = only_entry(SIGNATURE_INPUT).ok_or(SignatureError::MalformedInput)?;
+        let ListEntry::InnerList(input) = input else { return Err(SignatureError::MalformedInput) };
+        let (signed, value) = only_entry(SIGNATURE).ok_or(SignatureError::MalformedSignature)?;
+        let ListEntry::Item(value) = value else { return Err(SignatureError::MalformedSignature) };
+        let BareItem::ByteSequence(bytes) = value.bare_item else {
+            return Err(SignatureError::MalformedSignature);
+        };
+        let signature = bytes
+            .try_into()
+            .ok()
+            .filter(|_| signed == label)
+            .ok_or(SignatureError::MalformedSignature)?;
         require_coverage(&components(&input)?, headers)?;
         Self::with_parameters(input, signature, now)
     }
@@ -55,7 +59,7 @@ impl ClaimedSignature {
         input: InnerList,
         signature: [u8; 64],
         now: Timestamp,
-    ) -> Result<Self, &'static str> {
+    ) -> Result<Self, SignatureError> {
         let mut created = None;
         let mut expires = None;
         let mut nonce = None;
@@ -68,28 +72,25 @@ impl ClaimedSignature {
                 ("keyid", BareItem::String(id)) => service_account = id.as_str().parse().ok(),
                 ("alg", BareItem::String(name)) if name.as_str() == "ed25519" => {}
                 _ => {
-                    return Err(
-                        "use only the parameters created, expires, nonce, keyid and alg=\"ed25519\"",
-                    );
+                    return Err(SignatureError::UnsupportedParameter);
                 }
             }
         }
-        let created: Timestamp = created.ok_or("`created` is missing: seconds since 1970")?;
-        let expires: Timestamp = expires.ok_or("`expires` is missing: seconds since 1970")?;
+        let created: Timestamp =
+            created.ok_or(SignatureError::MissingTime { parameter: "created" })?;
+        let expires: Timestamp =
+            expires.ok_or(SignatureError::MissingTime { parameter: "expires" })?;
         let nonce = nonce.filter(|nonce| (16..=128).contains(&nonce.len()));
-        let nonce =
-            nonce.ok_or("`nonce` is missing: 16 to 128 characters that are new each time")?;
-        let service_account = service_account.ok_or(
-            "`keyid` is missing: the service account's id in the governance configuration",
-        )?;
+        let nonce = nonce.ok_or(SignatureError::MissingNonce)?;
+        let service_account = service_account.ok_or(SignatureError::MissingKeyId)?;
         if created > now.plus_seconds(MAX_CLOCK_LEAD_S) {
-            return Err("`created` is in the future: check the service account's clock");
+            return Err(SignatureError::CreatedInFuture);
         }
         if now >= expires {
-            return Err("the signature has expired: sign again");
+            return Err(SignatureError::Expired);
         }
         if expires <= created || expires > created.plus_seconds(MAX_S) {
-            return Err("`expires` can be at most 60 seconds after `created`");
+            return Err(SignatureError::InvalidLifetime);
         }
         Ok(Self { input, signature, service_account, nonce, created, expires })
     }
@@ -98,32 +99,29 @@ impl ClaimedSignature {
         &self,
         key: &VerifyingKey,
         request: &SignableRequest<'_>,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), SignatureError> {
         let base = signature_base(&self.input, request)?;
         let signature = Signature::from_bytes(&self.signature);
         // The same error as for an unknown service account, which `SignIn::by_signature` returns.
-        key.verify_strict(base.as_bytes(), &signature)
-            .map_err(|_| super::callers::SERVICE_ACCOUNT_REFUSED)
+        key.verify_strict(base.as_bytes(), &signature).map_err(|_| SignatureError::Unauthorized)
     }
 }
 
 /// The signature must cover everything that decides what the request does.
-fn require_coverage(covered: &[&str], headers: &HeaderMap) -> Result<(), &'static str> {
+fn require_coverage(covered: &[&str], headers: &HeaderMap) -> Result<(), SignatureError> {
     let has = |name: &str| covered.contains(&name);
     if !has("@method") {
-        return Err("the signature must cover \"@method\"");
+        return Err(SignatureError::NotCovered { component: "@method" });
     }
     let covers_target = has("@target-uri") || (has("@authority") && has("@path") && has("@query"));
     if !covers_target {
-        return Err(
-            "the signature must cover \"@target-uri\", or \"@authority\", \"@path\" and \"@query\"",
-        );
+        return Err(SignatureError::TargetNotCovered);
     }
     if headers.contains_key(CONTENT_DIGEST) && !has(CONTENT_DIGEST) {
-        return Err("the signature must cover \"content-digest\"");
+        return Err(SignatureError::NotCovered { component: CONTENT_DIGEST });
     }
     if headers.contains_key("idempotency-key") && !has("idempotency-key") {
-        return Err("the signature must cover \"idempotency-key\"");
+        return Err(SignatureError::NotCovered { component: "idempotency-key" });
     }
     Ok(())
 }
@@ -144,17 +142,17 @@ pub struct SignableRequest<'a> {
 }
 
 /// Refuses repeated components, and parameters, so that there is only one way to write them.
-fn components(input: &InnerList) -> Result<Vec<&str>, &'static str> {
+fn components(input: &InnerList) -> Result<Vec<&str>, SignatureError> {
     let mut names = Vec::new();
     for item in &input.items {
         let BareItem::String(name) = &item.bare_item else {
-            return Err("every covered component must be a string");
+            return Err(SignatureError::ComponentNotString);
         };
         if !item.params.is_empty() {
-            return Err("covered components can't have parameters");
+            return Err(SignatureError::ComponentWithParameters);
         }
         if names.contains(&name.as_str()) {
-            return Err("cover each component only once");
+            return Err(SignatureError::DuplicateComponent);
         }
         names.push(name.as_str());
     }
@@ -165,18 +163,18 @@ fn components(input: &InnerList) -> Result<Vec<&str>, &'static str> {
 pub fn signature_base(
     input: &InnerList,
     request: &SignableRequest<'_>,
-) -> Result<String, &'static str> {
+) -> Result<String, SignatureError> {
     let mut lines = Vec::new();
     for name in components(input)? {
         lines.push(format!("\"{name}\": {}", component_value(name, request)?));
     }
     let params = vec![ListEntry::InnerList(input.clone())];
-    let params = params.serialize().ok_or("there are no signature parameters")?;
+    let params = params.serialize().ok_or(SignatureError::MalformedInput)?;
     lines.push(format!("\"@signature-params\": {params}"));
     Ok(lines.join("\n"))
 }
 
-fn component_value(name: &str, request: &SignableRequest<'_>) -> Result<String, &'static str> {
+fn component_value(name: &str, request: &SignableRequest<'_>) -> Result<String, SignatureError> {
     let path = match request.uri.path() {
         "" => "/",
         path => path,
@@ -198,18 +196,16 @@ fn component_value(name: &str, request: &SignableRequest<'_>) -> Result<String, 
 }
 
 /// A header's values, trimmed and in their order (section 2.1).
-fn field_value(field: &str, headers: &HeaderMap) -> Result<String, &'static str> {
-    const UNREADABLE: &str =
-        "a covered component is neither a header in lower case nor a known `@` name";
+fn field_value(field: &str, headers: &HeaderMap) -> Result<String, SignatureError> {
     if field.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        return Err(UNREADABLE);
+        return Err(SignatureError::UnknownComponent);
     }
-    let field: HeaderName = field.parse().map_err(|_| UNREADABLE)?;
+    let field: HeaderName = field.parse().map_err(|_| SignatureError::UnknownComponent)?;
     let values = headers.get_all(&field).iter().map(|value| value.to_str().map(str::trim));
     let values: Vec<_> =
-        values.collect::<Result<_, _>>().map_err(|_| "a covered header isn't text")?;
+        values.collect::<Result<_, _>>().map_err(|_| SignatureError::HeaderNotText)?;
     if values.is_empty() {
-        return Err("a covered header is missing");
+        return Err(SignatureError::MissingHeader);
     }
     Ok(values.join(", "))
 }
@@ -217,23 +213,26 @@ fn field_value(field: &str, headers: &HeaderMap) -> Result<String, &'static str>
 pub const CONTENT_DIGEST: &str = "content-digest";
 
 /// Compares the body with `Content-Digest` (RFC 9530). At least one digest must be of a known algorithm.
-pub fn check_digest(headers: &HeaderMap, body: &[u8]) -> Result<(), &'static str> {
-    const MALFORMED: &str = "write Content-Digest like `sha-256=:…:`";
+pub fn check_digest(headers: &HeaderMap, body: &[u8]) -> Result<(), SignatureError> {
     let mut is_checked = false;
-    for (algorithm, value) in dictionary(headers, CONTENT_DIGEST).ok_or(MALFORMED)? {
-        let ListEntry::Item(item) = value else { return Err(MALFORMED) };
-        let BareItem::ByteSequence(digest) = item.bare_item else { return Err(MALFORMED) };
+    for (algorithm, value) in
+        dictionary(headers, CONTENT_DIGEST).ok_or(SignatureError::MalformedDigest)?
+    {
+        let ListEntry::Item(item) = value else { return Err(SignatureError::MalformedDigest) };
+        let BareItem::ByteSequence(digest) = item.bare_item else {
+            return Err(SignatureError::MalformedDigest);
+        };
         let right = match algorithm.as_str() {
             "sha-256" => Sha256::digest(body).to_vec(),
             "sha-512" => Sha512::digest(body).to_vec(),
             _ => continue,
         };
         if digest != right {
-            return Err("the body doesn't match Content-Digest");
+            return Err(SignatureError::DigestMismatch);
         }
         is_checked = true;
     }
-    if is_checked { Ok(()) } else { Err("Content-Digest needs sha-256 or sha-512") }
+    if is_checked { Ok(()) } else { Err(SignatureError::UnsupportedDigest) }
 }
 
 /// Reads a dictionary (RFC 9651) from all lines of a header.
@@ -251,7 +250,7 @@ mod tests {
     use sfv::{Dictionary, ListEntry, Parser};
     use strongroom_domain::Timestamp;
 
-    use super::{ClaimedSignature, SignableRequest, check_digest, signature_base};
+    use super::{ClaimedSignature, SignableRequest, SignatureError, check_digest, signature_base};
 
     const NOW: u64 = 1_795_367_880;
     const SERVICE_ACCOUNT: &str = "00000000-0000-4000-8000-0000000000b1";
@@ -333,7 +332,7 @@ mod tests {
         let right = "sha-256=:X48E9qOokqqrvdts8nOJRJN3OWDUoyWxBf7kbu9DBPE=:";
         check(right).unwrap();
         check(&format!("{right}, unixsum=:AAAA:")).unwrap();
-        check(&format!("{right}, sha-512=:AAAA:")).unwrap_err();
+        assert_eq!(check(&format!("{right}, sha-512=:AAAA:")), Err(SignatureError::DigestMismatch));
         for wrong in
             ["", "sha-256=:AAAA:", "md5=:AAAA:", "sha-256=X48E9q", "nonsense (", "sha-256=(1)"]
         {
@@ -363,7 +362,7 @@ mod tests {
     fn claimed(
         signature_input: &str,
         more: &[(&str, &str)],
-    ) -> Result<ClaimedSignature, &'static str> {
+    ) -> Result<ClaimedSignature, SignatureError> {
         let signature = format!("s=:{}:", STANDARD.encode([7; 64]));
         let pairs = [("signature-input", signature_input), ("signature", &signature)];
         ClaimedSignature::read(&headers(&[&pairs[..], more].concat()), now())

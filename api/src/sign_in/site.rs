@@ -214,11 +214,12 @@ pub fn csrf_token(session: &SecretId) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{CSRF_HEADER, HeaderMap, SecretId, ServiceKind, Site, csrf_token, header};
+    use super::{
+        CSRF_HEADER, HeaderMap, SecretId, ServiceKind, Site, SiteError, csrf_token, header,
+    };
 
-    fn site(origin: Option<&str>) -> Result<Site, String> {
-        let site = Site::new(ServiceKind::Custody, origin, "127.0.0.1:3008".parse().unwrap());
-        site.map_err(|error| error.to_string())
+    fn site(origin: Option<&str>) -> Result<Site, SiteError> {
+        Site::new(ServiceKind::Custody, origin, "127.0.0.1:3008".parse().unwrap())
     }
 
     #[test]

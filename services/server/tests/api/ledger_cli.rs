@@ -22,16 +22,14 @@ fn export(log: &Path, to: &Path) {
     SqliteAudit::open_read_only(log).unwrap().export(fs::File::create(to).unwrap()).unwrap();
 }
 
-fn copy(from: &Path, to: &Path) -> Result<Value, String> {
+fn copy(from: &Path, to: &Path) -> anyhow::Result<Value> {
     admin(&["ledger", "copy", "--from", &text(from), "--to", &text(to)])
-        .map_err(|error| error.to_string())
 }
 
 /// Runs `ledger recover` with a file, for a server whose log is at `location`.
-fn recover(home: &ServerHome, location: &str, from: &Path) -> Result<Value, String> {
+fn recover(home: &ServerHome, location: &str, from: &Path) -> anyhow::Result<Value> {
     let config = text(&home.configured(&format!("[log_store]\nlocation = {location:?}\n")));
     admin(&["ledger", "recover", "--config", &config, "--from", &text(from)])
-        .map_err(|error| error.to_string())
 }
 
 /// A second run adds nothing.
@@ -65,7 +63,7 @@ fn an_interrupted_copy_is_continued() {
     // A target that is ahead of the source isn't shortened.
     let shorter = home.path("shorter.db");
     recover(&home, &text(&shorter), &part).unwrap();
-    let refused = copy(&shorter, &to).unwrap_err();
+    let refused = copy(&shorter, &to).unwrap_err().to_string();
     assert!(refused.contains("nothing to copy"), "{refused}");
     assert_eq!(entries(&to), entries(&from));
 }
@@ -92,14 +90,14 @@ fn a_corrupt_source_is_refused_before_a_target_is_made() {
     let changed = "UPDATE entries SET payload = CAST('{}' AS BLOB) WHERE position = 5";
     assert_eq!(db.execute(changed, []).unwrap(), 1);
     drop(db);
-    let refused = copy(&corrupt, &to).unwrap_err();
+    let refused = copy(&corrupt, &to).unwrap_err().to_string();
     assert!(refused.contains("the source") && refused.contains('5'), "{refused}");
     assert!(!to.exists(), "nothing half done");
     // An altered copy of a signer is refused, too, and nothing of it is used.
     export(&from, &out);
     let lines = fs::read_to_string(&out).unwrap();
     fs::write(&out, lines.replacen("test-house", "best-house", 1)).unwrap();
-    let refused = recover(&home, &text(&to), &out).unwrap_err();
+    let refused = recover(&home, &text(&to), &out).unwrap_err().to_string();
     assert!(refused.contains("the payload of entry 1 has root"), "{refused}");
     assert!(entries(&to).is_empty());
 }
@@ -119,9 +117,9 @@ fn a_log_is_exported_unchanged_to_a_new_file() {
 }
 
 /// Runs a command with the server's configuration.
-fn run(home: &ServerHome, words: &[&str]) -> Result<Value, String> {
+fn run(home: &ServerHome, words: &[&str]) -> anyhow::Result<Value> {
     let config = text(&home.path("strongroom.toml"));
-    admin(&[words, &["--config", &config]].concat()).map_err(|error| error.to_string())
+    admin(&[words, &["--config", &config]].concat())
 }
 
 #[tokio::test]
@@ -164,10 +162,10 @@ async fn backups_and_restores_overwrite_nothing() {
     fs::copy(home.path("passphrase"), home.path("data/passphrase")).unwrap();
     run(&home, &["backup", &directory]).unwrap();
     assert!(!home.path("backup/passphrase").exists());
-    let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err();
+    let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err().to_string();
     assert!(refused.contains("is the server's data directory"), "{refused}");
     for words in [["restore", directory.as_str()], ["ledger", "recover"]] {
-        let refused = run(&home, &words).unwrap_err();
+        let refused = run(&home, &words).unwrap_err().to_string();
         assert!(refused.contains("another process"), "{words:?}: {refused}");
     }
     let body = json!({ "asset": "litecoin-regtest/ltc" });
@@ -179,7 +177,7 @@ async fn backups_and_restores_overwrite_nothing() {
     assert_eq!(restored["state"], "kept as it was");
     assert_eq!(entries(&home.path("data/log.db")), whole);
     fs::write(home.path("backup/seal"), "another server's").unwrap();
-    let refused = run(&home, &["backup", &directory]).unwrap_err();
+    let refused = run(&home, &["backup", &directory]).unwrap_err().to_string();
     assert!(refused.contains("keys of another server"), "{refused}");
 }
 
@@ -192,7 +190,7 @@ fn a_backup_gets_new_keys_and_never_loses_them() {
     run(&home, &["backup", &directory]).unwrap();
     run(&home, &["identity", "renew"]).unwrap();
     run(&home, &["backup", &directory]).unwrap();
-    let refused = run(&standby, &["backup", &directory]).unwrap_err();
+    let refused = run(&standby, &["backup", &directory]).unwrap_err().to_string();
     assert!(refused.contains("that this server lacks"), "{refused}");
     for name in ["log-key.sealed", "log-key-ml-dsa-44.sealed", "server-key.sealed"] {
         let file = |directory: &str| fs::read(home.path(directory).join(name)).unwrap();
@@ -215,7 +213,7 @@ fn only_the_new_passphrase_opens_resealed_keys() {
     run(&home, &["identity", "renew"]).unwrap_err();
     fs::rename(passphrase, home.path("passphrase")).unwrap();
     run(&home, &["identity", "renew"]).unwrap();
-    let refused = run(&home, &["backup", &earlier]).unwrap_err();
+    let refused = run(&home, &["backup", &earlier]).unwrap_err().to_string();
     assert!(refused.contains("another passphrase"), "{refused}");
 }
 
@@ -230,7 +228,7 @@ fn a_bad_location_is_refused_before_anything_is_read() {
     let refused = refuse("postgres://ledger:hunter2@db/ledger");
     assert!(refused.contains("password") && !refused.contains("hunter2"), "{refused}");
     for other in ["mysql://db/ledger", "postgres://", "kurrentdb://"] {
-        let recovered = recover(&home, other, &home.path("none.jsonl")).unwrap_err();
+        let recovered = recover(&home, other, &home.path("none.jsonl")).unwrap_err().to_string();
         let copied = refuse(other);
         let reason = copied.trim_start_matches("can't open the log: ");
         assert!(recovered.contains(reason), "{recovered} lacks {reason}");

@@ -5,9 +5,12 @@ use std::{error::Error, time::Duration};
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
+use strongroom_domain::policy::is_hidden;
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
 use uuid::Uuid;
+
+use crate::terminal::refusal_error;
 
 pub struct ServerClient {
     client: reqwest::Client,
@@ -40,7 +43,11 @@ impl ServerClient {
     pub async fn get_text(&self, path: &str) -> Result<String> {
         let request = self.client.get(format!("{}/api/v1{path}", self.server));
         let (status, text) = self.fetch(request).await?;
-        if status.is_success() { Ok(text) } else { Err(self.refused(status, &text)) }
+        if status.is_success() {
+            Ok(text)
+        } else {
+            Err(response_error(&self.server, status, &text))
+        }
     }
 
     async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value> {
@@ -48,7 +55,7 @@ impl ServerClient {
         // A proxy may respond instead of the server, and not with JSON.
         match serde_json::from_str(&text) {
             Ok(body) if status.is_success() => Ok(body),
-            Ok(_) | Err(_) => Err(self.refused(status, &text)),
+            Ok(_) | Err(_) => Err(response_error(&self.server, status, &text)),
         }
     }
 
@@ -66,27 +73,22 @@ impl ServerClient {
             body.ok_or_else(|| anyhow!("the server {}: its response has no end", self.server))?;
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
-
-    fn refused(&self, status: reqwest::StatusCode, text: &str) -> anyhow::Error {
-        let problem: Option<Value> = serde_json::from_str(text).ok();
-        let reason = problem_line(status, problem.as_ref());
-        anyhow!("the server {}: {reason}", self.server)
-    }
 }
 
-/// A problem document in one line.
-fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String {
-    let field = |name: &str| problem.and_then(|problem| problem.get(name)).and_then(Value::as_str);
-    // A proxy can fail after it has passed the request on.
-    let without_document = if status.is_server_error() {
-        "a proxy may have responded. The request may have taken effect: check before you repeat it"
-    } else {
-        "this isn't a Strongroom server"
-    };
-    let detail = field("detail").or(field("title")).unwrap_or(without_document);
-    match field("code") {
-        Some(code) => format!("{status}, code {code}: {detail}"),
-        None => format!("{status}: {detail}"),
+/// Turns an unsuccessful response into a one-line error that starts with the server's message.
+fn response_error(server: &str, status: reqwest::StatusCode, body: &str) -> anyhow::Error {
+    let problem: Value = serde_json::from_str(body).unwrap_or_default();
+    // A compromised server must not be able to send escape sequences to the terminal.
+    let field = |name: &str| Some(problem.get(name)?.as_str()?.replace(is_hidden, "?"));
+    match (field("detail").or_else(|| field("title")), field("code")) {
+        (Some(detail), Some(code)) => refusal_error(detail, &code),
+        (Some(detail), None) => anyhow!("{detail} (HTTP {status})"),
+        // A proxy can fail after it has forwarded the request.
+        (None, _) if status.is_server_error() => anyhow!(
+            "{server} returned {status}, possibly from a proxy. The request may have taken effect, \
+             so check before you retry"
+        ),
+        (None, _) => anyhow!("{server} isn't a Strongroom server: it returned {status}"),
     }
 }
 
@@ -107,12 +109,22 @@ fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::problem_line;
+    use super::response_error;
     use reqwest::StatusCode;
+
+    fn shown(status: StatusCode, body: &str) -> String {
+        response_error("http://localhost", status, body).to_string()
+    }
+
+    #[test]
+    fn a_refusal_starts_with_its_message_and_cannot_control_the_terminal() {
+        let body = r#"{"code": "policy", "detail": "denied\u001b[2J"}"#;
+        assert_eq!(shown(StatusCode::UNPROCESSABLE_ENTITY, body), "denied?[2J (code policy)");
+    }
 
     #[test]
     fn a_failed_proxy_may_have_passed_the_request_on() {
-        assert!(problem_line(StatusCode::BAD_GATEWAY, None).contains("may have taken effect"));
-        assert!(problem_line(StatusCode::NOT_FOUND, None).contains("isn't a Strongroom server"));
+        assert!(shown(StatusCode::BAD_GATEWAY, "").contains("may have taken effect"));
+        assert!(shown(StatusCode::NOT_FOUND, "").contains("isn't a Strongroom server"));
     }
 }

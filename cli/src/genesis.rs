@@ -23,7 +23,7 @@ use strongroom_secrets::{IfExists, read_secret_text};
 use crate::{
     CliOutput, OpenApprovalKey, UserConfigFile, cant_read,
     enrollment_file::{approver_fingerprint, write_public},
-    read_json,
+    read_json, reasons,
 };
 
 #[derive(Subcommand)]
@@ -121,7 +121,7 @@ impl Sign {
         let key = approval_key.public().public().clone();
         let entry = draft.governance.users.iter().find(|entry| entry.id == user);
         if entry.and_then(|entry| entry.approval_key(&key)).is_none() {
-            let reason = format!("the draft doesn't contain this key for {user}");
+            let reason = reasons::draft_lacks_approval_key(user);
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
@@ -178,7 +178,7 @@ impl SignatureFile {
             entry.approval_key(&self.genesis.key).is_some_and(|key| key.verify(&text, &evidence))
         });
         let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
-            let reason = format!("{user} has not signed this API token for this draft");
+            let reason = reasons::genesis_token_not_signed(user);
             return Err(Refusal::new(ErrorCode::GovernanceSignature, reason).into());
         };
         Ok(Some((TokenParts::new(id, token.sha256), entry)))

@@ -46,6 +46,7 @@ mod new_wallet;
 pub mod policy;
 pub mod policy_file;
 mod price_feed;
+pub mod reasons;
 mod reserves;
 mod rollback;
 mod signer;

@@ -105,23 +105,31 @@ fn screens(message: &str, columns: u16, rows: u16) -> Vec<String> {
     wrapped.chunks(height).map(|rows| rows.join("\n") + "\n").collect()
 }
 
-/// The `main` of a binary with commands: hardens the process, runs `command`, and prints its error after `binary`.
-pub fn run_main(binary: &str, command: impl FnOnce(&mut CliOutput<'_>) -> Result<()>) -> ExitCode {
+/// The `main` of a binary with commands: hardens the process, runs `command`, and prints its error.
+pub fn run_main(command: impl FnOnce(&mut CliOutput<'_>) -> Result<()>) -> ExitCode {
     // Locks only secrets in memory. The caches are large, and not secret.
     harden(Memory::Secrets);
     match command(&mut CliOutput::to(&mut stdout())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // If standard error is closed too, nothing can be reported.
-            let _ = writeln!(stderr(), "{binary}: {error}");
+            let _ = writeln!(stderr(), "error: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// Turns a [`Refusal`], whose text starts with its error code, into a sentence. Other errors pass through.
+/// Formats a local [`Refusal`] like one from the server. Other errors pass through.
 pub fn explain_refusal(error: anyhow::Error) -> anyhow::Error {
-    if error.is::<Refusal>() { anyhow!("refused with the code {error}") } else { error }
+    match error.downcast_ref::<Refusal>() {
+        Some(Refusal { code, reason }) => refusal_error(reason, code.id()),
+        None => error,
+    }
+}
+
+/// Puts the message first, and the error code, which is for scripts and searches, last.
+pub(crate) fn refusal_error(message: impl Display, code: &str) -> anyhow::Error {
+    anyhow!("{message} (code {code})")
 }
 
 /// Runs asynchronous work to its end.

@@ -11,12 +11,13 @@ const POLICY: &str = include_str!("../src/policy_file/tests/full.toml");
 const EXAMPLES: &str = include_str!("../src/policy_file/tests/full.examples.toml");
 
 /// Runs the binary. Returns its output, or else its error message.
-fn run(arguments: &[&str]) -> Result<String, String> {
+fn run(arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_strongroom")).args(arguments).output().unwrap();
     if output.status.success() {
         return Ok(String::from_utf8(output.stdout).unwrap());
     }
-    Err(String::from_utf8(output.stderr).unwrap().strip_prefix("strongroom: ").unwrap().to_owned())
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    anyhow::bail!("{}", stderr.strip_prefix("error: ").unwrap())
 }
 
 fn directory() -> (tempfile::TempDir, String) {
@@ -34,10 +35,10 @@ fn examples_beside_a_policy_are_run_and_failures_are_reported() {
     let result = run(&["policy", "test", &policy]).unwrap();
     assert!(result.contains("all met"), "{result}");
     fs::write(&policy, POLICY.replace("up-to = \"5\"", "up-to = \"4\"")).unwrap();
-    let error = run(&["policy", "test", &policy]).unwrap_err();
+    let error = run(&["policy", "test", &policy]).unwrap_err().to_string();
     assert!(error.contains("otherwise than expected"), "{error}");
     fs::remove_file(directory.path().join("policy.examples.toml")).unwrap();
-    let error = run(&["policy", "test", &policy]).unwrap_err();
+    let error = run(&["policy", "test", &policy]).unwrap_err().to_string();
     assert!(error.contains("policy.examples.toml"), "{error}");
 }
 
@@ -55,10 +56,12 @@ fn the_linter_finds_a_rule_that_never_applies() {
     let (_directory, policy) = directory();
     // An error begins with the number of findings.
     let lint = ["policy", "lint", &policy, "--group", "treasury=3", "--group", "board=3"];
-    let before = run(&lint)
-        .map_or_else(|error| error.split(' ').next().unwrap().parse::<usize>().unwrap(), |_| 0);
+    let before = run(&lint).map_or_else(
+        |error| error.to_string().split(' ').next().unwrap().parse::<usize>().unwrap(),
+        |_| 0,
+    );
     let never = "[[rule]]\nid = \"of-nobody\"\nassets = [\"litecoin/ltc\"]\ndelay = \"1h\"\n";
     fs::write(&policy, format!("{POLICY}\n{never}")).unwrap();
-    let error = run(&lint).unwrap_err();
+    let error = run(&lint).unwrap_err().to_string();
     assert_eq!(error.split(' ').next().unwrap().parse::<usize>().unwrap(), before + 1, "{error}");
 }

@@ -7,7 +7,5 @@ use strongroom_cli::{explain_refusal, run_main};
 use strongroom_compliance::ComplianceCommand;
 
 fn main() -> ExitCode {
-    run_main("strongroom-compliance", |say| {
-        ComplianceCommand::parse().run(say).map_err(explain_refusal)
-    })
+    run_main(|say| ComplianceCommand::parse().run(say).map_err(explain_refusal))
 }

@@ -77,7 +77,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     changed_by(&strongroom, &key, &["key", "refresh", &key.id]);
     // Requests without the right role, for an unknown signer, and with a wrong state.
     let asks = ["key", "refresh", &key.id];
-    console(&strongroom, &institution.auditor, &asks).complains(&["403"]);
+    console(&strongroom, &institution.auditor, &asks).complains(&["code role-missing"]);
     let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
     unreachable.complains(&["http://127.0.0.1:9", "refused"]);
     refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", &ids[0]]);
@@ -109,7 +109,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
 
     // One signer is quarantined and released, and another retires.
     let why = ["signer", "quarantine", &ids[0], "--reason", "a drill"];
-    refused(&strongroom, &why, &["403"]);
+    refused(&strongroom, &why, &["code role-missing"]);
     assert!(console(&strongroom, &institution.officer, &why).went_well);
     refused(&strongroom, &["key", "refresh", &key.id], &["signer-quarantined", &ids[0]]);
     agreed(&strongroom, &["signer", "release", &ids[0]]);

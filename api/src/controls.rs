@@ -10,7 +10,7 @@ use std::{
 
 use strongroom_commands::{
     Bus,
-    worker::{Job, Next, StateReason, StepError},
+    worker::{Job, Next, StateReason, StepError, reasons::awaiting_next_run},
 };
 use strongroom_domain::Timestamp;
 use strongroom_projections::{
@@ -92,7 +92,7 @@ impl Job for Controls {
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));
         let rest = began.elapsed().saturating_mul(REST_FACTOR).max(MIN_INTERVAL).as_secs();
         Ok(Next::Wait(
-            StateReason::new("the next check").until(self.0.bus.now().plus_seconds(rest)),
+            StateReason::new(awaiting_next_run()).until(self.0.bus.now().plus_seconds(rest)),
         ))
     }
 }

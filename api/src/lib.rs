@@ -32,6 +32,7 @@ pub mod graphql;
 pub mod mail;
 pub mod names;
 pub mod projections;
+pub mod reasons;
 pub mod rest;
 pub mod scan_cursors;
 pub mod sign_in;

@@ -133,6 +133,7 @@ const API_MODULES: &[&str] = &[
     "names",
     "access",
     "scan_cursors",
+    "reasons",
 ];
 
 /// The last of `API_MODULES` that may use `axum`.

@@ -26,6 +26,7 @@ use crate::{
     authorization::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
     names::{self, Names},
+    reasons,
 };
 
 /// The operations of this file.
@@ -233,9 +234,7 @@ fn check_relayed(
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.service_accounts.contains_key(&sender) || is_about_other || is_unknown {
-        let reason = "only the compliance server passes votes on, and only about clearing or \
-                      holding a withdrawal";
-        return Err(Refusal::new(ErrorCode::RoleMissing, reason));
+        return Err(Refusal::new(ErrorCode::RoleMissing, reasons::vote_relay_forbidden()));
     }
     governance.may(officer, &[Role::Compliance])
 }
@@ -306,9 +305,10 @@ impl Application {
         let keys = self.approval_keys(caller);
         match keys.iter().find(|approval_key| approval_key.public() == key) {
             Some(ApprovalKey::WebAuthn { origin, .. }) if *origin != self.0.parts.origin => {
-                let reason =
-                    format!("this passkey is for {origin}: vote there, or use another key");
-                Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason))
+                Err(Refusal::new(
+                    ErrorCode::ApprovalKeyUnknown,
+                    reasons::passkey_of_other_origin(origin),
+                ))
             }
             _ => Ok(()),
         }
@@ -330,8 +330,9 @@ impl Application {
         let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
         // Otherwise a user with the role compliance could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::ServiceAccount { .. }) {
-            let reason = "only the compliance server passes passkeys on";
-            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
+            return Err(
+                Refusal::new(ErrorCode::RoleMissing, reasons::passkey_relay_forbidden()).into()
+            );
         }
         let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
         let subject = Subject::Users(UserChange::AddKey { user, key });

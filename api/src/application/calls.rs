@@ -1,5 +1,6 @@
 //! Completes the call that a request names, with the function's whole text from the allowlist.
 
+use crate::reasons;
 use std::collections::BTreeMap;
 use strongroom_api_types::RequestedCall;
 use strongroom_domain::{
@@ -32,7 +33,7 @@ pub(super) fn complete(
                 strongroom_chains::parse_address(asset.network(), value).map_err(|error| {
                     Refusal::new(
                         ErrorCode::CallInvalid,
-                        format!("the value `{}`: {error}", parameter.name),
+                        reasons::call_value_not_an_address(parameter.name).with_diagnostic(error),
                     )
                 })?;
             *value = address.to_string();

@@ -18,7 +18,7 @@ use super::{
     operation::{get, post},
     views,
 };
-use crate::authorization::Permission;
+use crate::{authorization::Permission, reasons};
 
 /// In bytes. A PSBT contains each whole transaction that created a coin, so it is longer than other
 /// bodies.
@@ -116,8 +116,11 @@ impl Application {
             }
         }
         if places.is_empty() {
-            let reason = "another caller has just recorded these signatures";
-            return Err(Refusal::new(ErrorCode::AttemptState, reason).into());
+            return Err(Refusal::new(
+                ErrorCode::AttemptState,
+                reasons::psbt_imported_concurrently(),
+            )
+            .into());
         }
         let transaction = id.to_string();
         Ok(views::PsbtImported { transaction, attempt, places })

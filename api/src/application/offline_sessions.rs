@@ -27,6 +27,7 @@ use super::{
     operation::{get_with_query, post},
     views,
 };
+use crate::reasons;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -169,11 +170,8 @@ impl Application {
         let page = self.bus().log().read_from(completed_session.head.position, 1).await;
         let page = self.stop_if_corrupt(page)?;
         if page.first().map(Record::leaf) != Some(completed_session.head.leaf) {
-            let reason = format!(
-                "the signer has read entry {} with hash {}, but this log has another one: find out \
-                 which log is right (docs/operate/recovery.md)",
-                completed_session.head.position, completed_session.head.leaf
-            );
+            let head = &completed_session.head;
+            let reason = reasons::offline_session_log_diverged(head.position, head.leaf);
             return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
         let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });

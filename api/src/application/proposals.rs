@@ -20,6 +20,7 @@ use super::{
     operation::{post, read_json},
     views,
 };
+use crate::reasons;
 
 /// A policy can be half as long as an entry of the log, because the entry contains the command and its events.
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
@@ -152,7 +153,7 @@ impl Application {
             let Some(node) = node.filter(|_| !admitted.0.contains_key(asset)) else { continue };
             let why = node.why_unsupported(token).await;
             if let Some(why) = why.map_err(|error| Failure::Unavailable(error.to_string()))? {
-                let reason = format!("{asset} can't be admitted: {why}");
+                let reason = reasons::token_not_admissible(*asset).with_diagnostic(why);
                 return Err(Refusal::new(ErrorCode::PolicyInvalid, reason).into());
             }
         }

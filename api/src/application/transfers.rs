@@ -25,7 +25,10 @@ use super::{
     operation::{post, post_without_body},
     parse_response, views,
 };
-use crate::authorization::{LoadShedding, Permission, READERS};
+use crate::{
+    authorization::{LoadShedding, Permission, READERS},
+    reasons,
+};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -107,14 +110,10 @@ impl Application {
         if let Some((_, amount)) =
             payable.asks.as_ref().filter(|(_, invoice_amount)| *invoice_amount != request.amount)
         {
-            let in_units = |amount: Amount| {
-                format!("{} {}", amount.with_decimals(network.decimals()), network.symbol())
-            };
-            let reason = format!(
-                "the invoice asks for {amount} {} ({}), not {}",
-                network.base_unit(),
-                in_units(*amount),
-                in_units(request.amount)
+            let asset = network.native_asset();
+            let reason = reasons::amount_differs_from_invoice(
+                asset.amount(*amount),
+                asset.amount(request.amount),
             );
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
@@ -166,10 +165,7 @@ impl Application {
         intent.to_contract = pays_contract(nodes, &intent).await?;
         // Such a call would succeed, and lose its coins.
         if intent.call.is_some() && !intent.to_contract {
-            let reason = format!(
-                "the node knows no contract at {}: correct the allowlist",
-                intent.destination
-            );
+            let reason = reasons::call_target_not_deployed(&intent.destination);
             return Err(Refusal::new(ErrorCode::DestinationRejects, reason).into());
         }
         Ok(intent)
@@ -274,16 +270,19 @@ impl Application {
         let row = self.transfer(&caller, id).await?;
         let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
         let initiator = initiator.ok_or_else(|| {
-            let reason = "an internal transfer has no initiator, but an officer can stop it";
-            Refusal::new(ErrorCode::NotTheInitiator, reason)
+            Refusal::new(ErrorCode::NotTheInitiator, reasons::cancel_of_internal_transfer())
         })?;
         if caller.user != initiator {
-            let reason = "only the user who requested the transfer can cancel it";
-            return Err(Refusal::new(ErrorCode::NotTheInitiator, reason).into());
+            return Err(
+                Refusal::new(ErrorCode::NotTheInitiator, reasons::cancel_by_other_user()).into()
+            );
         }
         let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
         let proposal = proposal.ok_or_else(|| {
-            Refusal::new(ErrorCode::TransferState, format!("the transfer is {}", row.text("state")))
+            Refusal::new(
+                ErrorCode::TransferState,
+                reasons::cancel_in_wrong_state(row.text("state")),
+            )
         })?;
         let user = caller.user;
         let command = if row.text("state") == "awaiting-approval" {
@@ -301,11 +300,11 @@ impl Application {
         let row = self.transfer(&call.caller, id).await?;
         let state = row.text("state").to_owned();
         if ["pending-screening", "awaiting-approval"].contains(&state.as_str()) {
-            let reason = "the transfer isn't approved yet, so it can't be signed";
+            let reason = reasons::signing_before_approval();
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         if !["approved", "signing", "signed", "broadcast", "confirmed"].contains(&state.as_str()) {
-            let reason = format!("the transfer is {state}, so it can't be signed");
+            let reason = reasons::signing_in_wrong_state(&state);
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         let attempt_and_refusals = self.read(move |view| {
@@ -364,7 +363,10 @@ fn check_relayed(intent: &Intent) -> Result<(), Failure> {
     let arrives = intent.amount_after_fee(intent.max_fee)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < least && !arrives.is_zero() {
-        let reason = format!("nodes don't relay a payment of {arrives}: send at least {least}");
+        let reason = reasons::amount_below_relay_minimum(
+            intent.asset.amount(arrives),
+            intent.asset.amount(least),
+        );
         return Err(Refusal::new(ErrorCode::AmountDust, reason).into());
     }
     Ok(())

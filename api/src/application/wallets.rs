@@ -28,6 +28,7 @@ use super::{
     operation::{get, post},
     views,
 };
+use crate::reasons;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -109,8 +110,7 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         // A caller that is limited to some clients can't add another one.
         Self::require_client(&caller, request.client, || {
-            let reason = "this credential is limited to some clients: name one of them in `client`";
-            Refusal::new(ErrorCode::RoleMissing, reason).into()
+            Refusal::new(ErrorCode::RoleMissing, reasons::credential_limited_to_clients()).into()
         })?;
         // Otherwise a typing error would make a new client, whose deposits would go unnoticed.
         if let Some(client) = request.client
@@ -266,7 +266,12 @@ impl Application {
     ) -> Result<views::AddressGiven, Failure> {
         let room = self.bus().read(|state| node_headroom(state, wallet))?;
         if amount > room {
-            let reason = format!("the node may get {room} more at the moment, not {amount}");
+            let asset = network.native_asset();
+            let reason = reasons::invoice_exceeds_node_headroom(
+                wallet,
+                asset.amount(amount),
+                asset.amount(room),
+            );
             return Err(Refusal::new(ErrorCode::OwnNode, reason).into());
         }
 

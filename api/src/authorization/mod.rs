@@ -11,6 +11,7 @@ use strongroom_domain::{ErrorCode, Refusal, governance::Role};
 use crate::{
     caller::{Caller, Credential},
     failure::Failure,
+    reasons,
 };
 
 /// Lists the roles that may read about custody, and further ones.
@@ -242,22 +243,22 @@ impl Authorization {
         if self.permits(&after_step_up(caller), operation) {
             return Err(Failure::StepUpNeeded);
         }
-        let via = caller.via.name();
         let roles = self.sufficient_roles(caller, operation);
-        let reason = match roles.as_slice() {
-            [] => format!("no role allows {operation} by {via}"),
-            roles => format!("{operation} needs one of these roles: {}", roles.join(", ")),
+        let reason = if roles.is_empty() {
+            reasons::operation_denied_for_credential(operation, caller.via.name())
+        } else {
+            reasons::operation_requires_role(operation, roles)
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
 
     /// Returns the roles with which the caller could use the operation, after a step-up if necessary.
-    fn sufficient_roles(&self, caller: &Caller, operation: &str) -> Vec<&'static str> {
+    fn sufficient_roles(&self, caller: &Caller, operation: &str) -> Vec<Role> {
         let stepped_up = after_step_up(caller);
         let is_sufficient = |role: &Role| {
             self.permits(&Caller { roles: [*role].into(), ..stepped_up.clone() }, operation)
         };
-        Role::ALL.into_iter().filter(is_sufficient).map(Role::name).collect()
+        Role::ALL.into_iter().filter(is_sufficient).collect()
     }
 
     /// Returns what happens to the operation while the server has too much to do.

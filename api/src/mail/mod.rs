@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use strongroom_commands::{
     Bus,
     deadlines::{Milestone, Pending, Period, Reminder, reminders},
-    worker::{Job, Next, StateReason, StepError},
+    worker::{Job, Next, StateReason, StepError, reasons::awaiting_next_run},
 };
 use strongroom_domain::{
-    DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_vote,
+    DepositId, ProposalId, Reason, ScreeningStatus, State, Timestamp, UserId, can_vote,
     check_deposit_observed,
     governance::{Role, User},
     proposal::Proposal,
@@ -30,7 +30,7 @@ use strongroom_service::state::ServerState;
 use strongroom_webhooks::alerts::{Alert, AlertBoard};
 use uuid::Uuid;
 
-use crate::names;
+use crate::{names, reasons};
 
 /// The longest time between two looks at what waits for a user.
 const MAX_INTERVAL_S: u64 = 10;
@@ -117,7 +117,7 @@ impl Job for Mailer {
         let Some(user) = user.filter(|user| !user.auto_approver) else { return Ok(Next::Done) };
         let now = self.bus.now();
         let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));
-        let idle = Next::Wait(StateReason::new("something to tell").until(next_look));
+        let idle = Next::Wait(StateReason::new(awaiting_next_run()).until(next_look));
         let contact = names::contacts(&self.state).await?.remove(id);
         let Some(address) = contact.and_then(|contact| contact.email) else { return Ok(idle) };
         let key = format!("mail/{id}");
@@ -138,7 +138,7 @@ impl Job for Mailer {
         let Some(most_urgent) = new_topics.map(|topic| topic.kind).min() else { return Ok(idle) };
         let subject = format!("Strongroom: {}", most_urgent.title());
         if let Err(error) = self.config.send(&address, &subject, &self.body(&topics)).await {
-            return Ok(Next::Wait(self.retry(&error)));
+            return Ok(Next::Wait(self.retry(*id, &error)));
         }
         // The memory changes first, so a state that can't be written doesn't cause a message at each retry. After a
         // crash here, the message is sent once more.
@@ -231,17 +231,18 @@ impl Mailer {
     }
 
     /// Waits for the next attempt. The alert is delayed, because a mail server often refuses only for a moment.
-    fn retry(&self, error: &MailError) -> StateReason {
+    fn retry(&self, user: UserId, error: &MailError) -> StateReason {
         let next_attempt = self.bus.now().plus_seconds(self.config.pause_s.min(MAX_RETRY_S));
-        let wait = StateReason::new(error.to_string())
-            .until(next_attempt)
-            .delayed(Duration::from_secs(self.config.pause_s));
-        if matches!(error, MailError::Refused(_)) {
-            let action = "correct this user's e-mail address, or see the mail server's log";
-            return wait.alert_with(Role::Administrator, action);
+        let alert = |reason: Reason| {
+            StateReason::new(reason)
+                .until(next_attempt)
+                .delayed(Duration::from_secs(self.config.pause_s))
+                .alert(Role::Administrator)
+        };
+        if let MailError::Refused(status) = error {
+            return alert(reasons::mail_rejected(user, *status));
         }
-        let action = "restore the mail server, or correct [mail]: no e-mail is being delivered";
-        wait.alert_with(Role::Administrator, action).shared("mail-server")
+        alert(reasons::mail_undeliverable().with_diagnostic(error)).shared("mail-server")
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
     caller::{Caller, Credential},
     concurrency::SlotOwner,
     failure::{Failure, SignatureError},
+    reasons,
     sign_in::{
         CurrentSession, Peer, PresentedToken,
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
@@ -79,8 +80,9 @@ pub async fn check_caller(
 
 /// A route without an operation is refused, because no permission is defined for it.
 fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
-    operations::for_route(method.as_str(), route.as_str())
-        .ok_or_else(|| Refusal::new(ErrorCode::RoleMissing, "this route isn't available").into())
+    operations::for_route(method.as_str(), route.as_str()).ok_or_else(|| {
+        Refusal::new(ErrorCode::RoleMissing, reasons::route_without_permission()).into()
+    })
 }
 
 /// The first of these counts: a token, a signature, a cookie.

@@ -23,6 +23,7 @@ use super::{
 use crate::{
     access::{Credentials, OwnPasskey},
     failure::Failure,
+    reasons,
 };
 
 /// In milliseconds. The same as for a ceremony.
@@ -197,9 +198,8 @@ impl Job for CopiedPasskeys {
         if !passkeys.any(|own| own.may_be_copied) {
             return Ok(Next::Done);
         }
-        let reason = "this user's passkey may have been copied, because its counter went back";
-        let action = "ask the user whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
-        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
+        let reason = reasons::passkey_possibly_cloned(*user);
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)))
     }
 }
 

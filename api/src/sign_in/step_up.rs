@@ -14,6 +14,7 @@ use crate::{
     access::{Account, Credentials, Method, OwnPasskey, Session, SignedIn},
     caller::STEP_UP_S,
     failure::Failure,
+    reasons,
 };
 
 impl SignIn {
@@ -144,8 +145,7 @@ impl SignIn {
     /// passkeys.
     async fn account(&self, current: &CurrentSession) -> Result<Account, Failure> {
         if current.session.invitation.is_some() {
-            let reason = "until you have created a passkey, you can only read";
-            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
+            return Err(Refusal::new(ErrorCode::RoleMissing, reasons::session_read_only()).into());
         }
         let credentials = self.users.get(current.session.user).await?;
         credentials.account.ok_or(Failure::Unauthenticated)

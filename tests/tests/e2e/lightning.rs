@@ -211,7 +211,7 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
         (expired, "invoice_expired"),
         (payee.invoice(PAID, 30), "invoice_expires_before_approval"),
         (payee.invoice(0, 3_600), "names no amount"),
-        (payee.invoice(PAID + 1, 3_600), "asks for 1000001"),
+        (payee.invoice(PAID + 1, 3_600), "amount_differs_from_invoice"),
         (OF_ANOTHER_NETWORK.to_owned(), "lnbcrt"),
         (changed, "checksum"),
         (payee.id(), "no invoice"),

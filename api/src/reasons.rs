@@ -1,0 +1,80 @@
+//! Why the API refuses a request before it becomes a command, and what the API's own jobs wait for.
+//! None of these reasons reaches the log.
+
+use strongroom_domain::{
+    Address, Asset, Digest, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
+    reason::AssetAmount,
+};
+
+define_reasons! {
+    // Authorization.
+    operation_requires_role(operation: &str, roles: Vec<Role>) =
+        "the operation {operation} requires one of these roles: {roles}";
+    operation_denied_for_credential(operation: &str, credential: &str) =
+        "this {credential} credential can't use the operation {operation}, whatever its roles";
+    route_without_permission() = "this route is unavailable, because it has no permission defined";
+    session_read_only() = "this session is read-only", next "Create a passkey to make changes";
+    credential_limited_to_clients() =
+        "this credential is restricted to specific clients",
+        next "Set `client` to one of them";
+
+    // Approvals and signatures.
+    vote_relay_forbidden() =
+        "only the compliance server can relay votes, and only on screenings and deposit holds";
+    passkey_relay_forbidden() = "only the compliance server can relay a passkey enrollment";
+    passkey_of_other_origin(origin: &str) =
+        "this passkey is registered for {origin}",
+        next "Vote there, or use another approval key";
+    psbt_imported_concurrently() = "a concurrent request has already recorded these signatures";
+    offline_session_log_diverged(position: Position, hash: Digest) =
+        "the signer's entry {position} has the hash {hash}, which doesn't match this log",
+        next "Determine which log is authentic (docs/operate/recovery.md)";
+    token_not_admissible(asset: Asset) = "the token {asset} can't be admitted";
+
+    // Transfers and invoices.
+    amount_differs_from_invoice(invoiced: AssetAmount, requested: AssetAmount) =
+        "the invoice is for {invoiced}, but the withdrawal is for {requested}",
+        next "Request exactly the invoiced amount";
+    amount_below_relay_minimum(amount: AssetAmount, minimum: AssetAmount) =
+        "the recipient would receive {amount}, which is below the network's dust limit",
+        next "Send at least {minimum} after fees";
+    call_target_not_deployed(address: &Address) =
+        "the node reports no contract at {address}",
+        next "Correct the address in the allowlist";
+    call_value_not_an_address(name: &str) = "the call's value {name} is not a valid address";
+    cancel_of_internal_transfer() =
+        "an internal transfer has no initiator who could cancel it",
+        next "Ask a security officer to stop it";
+    cancel_by_other_user() = "only the transfer's initiator can cancel it";
+    cancel_in_wrong_state(state: &str) = "a transfer in the state {state} can't be canceled";
+    signing_before_approval() = "the transfer can't be signed until it is approved";
+    signing_in_wrong_state(state: &str) = "a transfer in the state {state} can't be signed";
+    invoice_exceeds_node_headroom(wallet: WalletId, amount: AssetAmount, headroom: AssetAmount) =
+        "the node of wallet {wallet} may currently receive at most {headroom}, but the invoice \
+         would be for {amount}",
+        next "Request a smaller amount";
+
+    // Interruptions of withdrawals.
+    interrupted_by_freeze(note: &str) = "frozen by a security officer: {note}";
+    interrupted_by_key_quarantine() = "the wallet's key is quarantined";
+    interrupted_by_missing_signers(threshold: usize, available: usize) =
+        "too few signers are available for the wallet's key: {available} of the required \
+         {threshold}";
+    interrupted_by_missing_witnesses(cause: Reason) =
+        "signing is paused, because too few witnesses cosign the log: {cause}";
+    first_checkpoint_pending() = "the first checkpoint is still being signed";
+
+    // Jobs.
+    outbox_idle() = "waiting for new log entries";
+    mail_rejected(user: UserId, status: u16) =
+        "the mail server rejected a message to user {user} with the code {status}",
+        next "Correct the user's e-mail address, or check the mail server's log";
+    mail_undeliverable() =
+        "no e-mail is being delivered",
+        next "Restore the mail server, or correct [mail] in strongroom.toml";
+    passkey_possibly_cloned(user: UserId) =
+        "a passkey of user {user} may have been cloned, because its signature counter went \
+         backward",
+        next "Ask the user whether they signed in, and propose a new invitation, which replaces \
+              their passkeys and ends their sessions";
+}

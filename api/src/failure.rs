@@ -81,6 +81,19 @@ pub enum Failure {
     Corrupt(String),
 }
 
+impl Failure {
+    /// Returns the refusal, if a business rule caused the failure.
+    pub const fn refusal(&self) -> Option<&Refusal> {
+        let (Self::Refused(refusal)
+        | Self::RefusedAndRecorded { refusal, .. }
+        | Self::AlreadyProposed { refusal, .. }) = self
+        else {
+            return None;
+        };
+        Some(refusal)
+    }
+}
+
 /// Why an HTTP message signature (RFC 9421) or its content digest (RFC 9530) was rejected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SignatureError {

@@ -129,13 +129,18 @@ impl CheckedApprovalMessage {
     }
 }
 
+/// Returns the message of an API object's `reason`, made safe for the terminal.
+pub(crate) fn reason_message(object: &Value) -> Option<String> {
+    object.pointer("/reason/message")?.as_str().map(printable)
+}
+
 /// Explains from the proposal's state why it has no approval message.
 fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
     let proposal = response.get("proposal")?;
     let field = |name: &str| proposal.get(name).and_then(Value::as_str).map(printable);
     let state = field("state")?;
     let expires = field("expires_at")?;
-    let reason = field("reason").map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let reason = reason_message(proposal).map(|reason| format!(" ({reason})")).unwrap_or_default();
     let reason = if state == "open" {
         format!("the proposal is open until {expires}, but this user can't vote on it")
     } else {

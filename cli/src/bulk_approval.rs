@@ -6,7 +6,7 @@ use strongroom_domain::{Head, ProposalId, UserId};
 
 use crate::{
     OpenApprovalKey, ServerClient,
-    approve::{check_opening, not_signed, printable},
+    approve::{check_opening, not_signed, printable, reason_message},
 };
 
 const PATH: &str = "/approvals/bulk";
@@ -65,9 +65,8 @@ impl CheckedBulkApproval {
 pub(crate) fn left_out_lines(response: &Value) -> String {
     let proposals = response.get("left_out").and_then(Value::as_array).into_iter().flatten();
     let lines = proposals.map(|left_out| {
-        let field =
-            |name: &str| printable(left_out.get(name).and_then(Value::as_str).unwrap_or(""));
-        format!("Left out: {}: {}\n", field("proposal"), field("reason"))
+        let proposal = printable(left_out.get("proposal").and_then(Value::as_str).unwrap_or(""));
+        format!("Left out: {proposal}: {}\n", reason_message(left_out).unwrap_or_default())
     });
     lines.collect::<Vec<_>>().concat()
 }

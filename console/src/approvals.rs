@@ -321,7 +321,7 @@ pub(super) fn voter(vote: &Row, name: String) -> String {
 }
 
 /// Why the user who reads this can't vote.
-fn why_not_allowed(refusal: &Refusal) -> String {
+fn why_not_allowed(context: &PageContext, refusal: &Refusal) -> String {
     let hints = [
         (ErrorCode::MakerChecker, "You requested this, so another approver must vote."),
         (ErrorCode::ApproverNotInGroup, "You are not among those who can vote."),
@@ -330,7 +330,7 @@ fn why_not_allowed(refusal: &Refusal) -> String {
     ];
     let hint = hints.iter().find(|(code, _)| *code == refusal.code);
     hint.map_or_else(
-        || format!("You can’t vote: {}.", refusal.reason),
+        || format!("You can’t vote: {}.", context.presenter.message(&refusal.reason)),
         |(_, hint)| (*hint).to_owned(),
     )
 }
@@ -339,7 +339,7 @@ fn why_not_allowed(refusal: &Refusal) -> String {
 fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<String> {
     let me = context.me();
     match context.application.can_vote(&context.caller, id) {
-        Err(refusal) => Some(why_not_allowed(&refusal)),
+        Err(refusal) => Some(why_not_allowed(context, &refusal)),
         Ok(()) if !has_passkey && context.proposals.iter().any(|other| adds_key(other, &me)) => {
             Some(
                 "Others must approve your new approval key first. Then reload this page."

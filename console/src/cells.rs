@@ -91,3 +91,9 @@ pub(super) fn client(row: &Row) -> Markup {
 pub(super) fn label(row: &Row, key: &str) -> Markup {
     name(row.text("label"), row.text(key))
 }
+
+/// The message of a rendered reason, or the note that a user typed. Empty if the row has neither.
+pub(super) fn reason<'a>(row: &'a Row, column: &str) -> &'a str {
+    let cell = row.get(column);
+    cell.get("message").unwrap_or(cell).as_str().unwrap_or_default()
+}

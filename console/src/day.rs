@@ -5,6 +5,7 @@ use strongroom_domain::Timestamp;
 use strongroom_projections::{FREEZES, Filter, OFFLINE_SESSIONS, POLICIES, Row};
 
 use crate::{
+    cells,
     escape::Markup,
     format::{Tone, exact_time},
     frame::PageContext,
@@ -43,7 +44,7 @@ impl DayEvent {
             time: exact_time(at, context.now),
             tone,
             what,
-            reason: row.text("reason").to_owned(),
+            reason: cells::reason(row, "reason").to_owned(),
             entry: Some(context.entry(row.position())),
         })
     }

@@ -11,7 +11,7 @@ use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
 use crate::{
     cells,
     deposits::is_held,
-    format::{self, Tone, confirmations, words},
+    format::{self, Tone, capitalized, confirmations},
     frame::{Page, PageContext},
     withdrawal::{Step, transaction_line},
 };
@@ -32,7 +32,8 @@ struct DepositPage<'a> {
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
     let row = context.row(&DEPOSITS, id).await?;
     let is_held = is_held(&context, &row);
-    let waiting = confirmations(&row).unwrap_or_else(|| words(row.text("state_reason")));
+    let waiting =
+        confirmations(&row).unwrap_or_else(|| capitalized(cells::reason(&row, "state_reason")));
     let mut steps = past_steps(&context, id, &row).await?;
     // Steps that the log doesn't have yet come last, without a time.
     if is_held {

@@ -9,7 +9,10 @@ use strongroom_api::rest::encoded;
 use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, UserId, policy::format_amount};
 use strongroom_projections::Row;
 
-use crate::escape::{Markup, markup};
+use crate::{
+    cells,
+    escape::{Markup, markup},
+};
 
 // ---- Amounts ----
 
@@ -408,7 +411,7 @@ pub fn confirmations(row: &Row) -> Option<String> {
 
 /// The confirmations of a transfer or a deposit so far, or else what it waits for.
 pub(super) fn progress_note(row: &Row) -> String {
-    confirmations(row).unwrap_or_else(|| row.text("state_reason").to_owned())
+    confirmations(row).unwrap_or_else(|| cells::reason(row, "state_reason").to_owned())
 }
 
 // ---- Times ----

@@ -12,7 +12,7 @@ use axum::{
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use strongroom_api::{
-    application::Application,
+    application::{Application, ReasonPresenter},
     caller::Caller,
     failure::Failure,
     names::Names,
@@ -52,6 +52,8 @@ pub(super) struct PageContext {
     pub(super) uri: Uri,
     /// Empty if the user may not read who has which rights.
     pub(super) names: Names,
+    /// Renders the reasons that don't come from a row.
+    pub(super) presenter: ReasonPresenter,
     /// The clients and wallets that an officer can freeze by name. Empty for other users.
     freezable_clients: Vec<Named>,
     freezable_wallets: Vec<Named>,
@@ -75,11 +77,11 @@ impl FromRequestParts<Shared> for PageContext {
         } else {
             Vec::new()
         };
-        let may_read_names = authorization.permits(&caller, "read-users");
-        let names = if may_read_names { application.names().await } else { Names::new() };
+        let presenter = application.presenter(&caller).await;
         let path = parts.extensions.get::<MatchedPath>();
         let mut context = Self {
-            names,
+            names: presenter.user_names().clone(),
+            presenter,
             freezable_clients: Vec::new(),
             freezable_wallets: Vec::new(),
             now: clock::now(),
@@ -146,6 +148,13 @@ impl PageContext {
         self.state(|state| state.labels.get(labeled).map(ToString::to_string))
     }
 
+    /// Explains a failure that a page shows inline, rather than as an error page.
+    pub(super) fn explain(&self, failure: &Failure) -> String {
+        failure
+            .refusal()
+            .map_or_else(|| failure.to_string(), |refusal| self.presenter.message(&refusal.reason))
+    }
+
     /// Reads the parameters of the URL.
     pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         let query = Query::try_from_uri(&self.uri);
@@ -174,7 +183,7 @@ impl PageContext {
         main: &impl Template,
     ) -> Result<Page, Problem> {
         let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
-        let alerts = if self.may("read-alerts") { self.application.alerts().len() } else { 0 };
+        let alerts = if self.may("read-alerts") { self.application.alert_count() } else { 0 };
         let head = self.application.log_head().position;
         // The numbers of things that wait for the user, and for any user.
         let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];

@@ -8,6 +8,7 @@ use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::LabelTarget, prop
 use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
+    cells,
     escape::Markup,
     format::{link, plain, short_id, words},
     frame::PageContext,
@@ -48,7 +49,7 @@ pub(super) async fn stopped(
                 FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
                 FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
             },
-            reason: row.text("reason").to_owned(),
+            reason: cells::reason(row, "reason").to_owned(),
             user: row.text("set_by").to_owned(),
             since: context.ago(row, "set_at")?,
             kind: "unfreeze",
@@ -58,7 +59,7 @@ pub(super) async fn stopped(
     for row in signers.iter().filter(|row| !row.get("quarantined_by").is_null()) {
         stopped.push(Stopped {
             name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
-            reason: row.text("quarantined_reason").to_owned(),
+            reason: cells::reason(row, "quarantined_reason").to_owned(),
             user: row.text("quarantined_by").to_owned(),
             since: context.ago(row, "changed_at")?,
             kind: "release-signer",
@@ -68,7 +69,7 @@ pub(super) async fn stopped(
     for row in &keys {
         stopped.push(Stopped {
             name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
-            reason: row.text("reason").to_owned(),
+            reason: cells::reason(row, "reason").to_owned(),
             user: String::new(),
             since: context.ago(row, "changed_at")?,
             kind: "release-key",

@@ -93,7 +93,8 @@ async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<Spare
     let is_spare = |key: &Row| key.text("protocol") == protocol && key.get("wallet").is_null();
     let Some(row) = keys.into_iter().find(is_spare) else { return Ok(None) };
     let proposal = context.row(&PROPOSALS, row.text("proposal")).await?;
-    let progress = progress(row.text("state"), proposal.text("state"), row.text("reason"));
+    let progress =
+        progress(row.text("state"), proposal.text("state"), cells::reason(&row, "reason"));
     Ok(Some(SpareKey { row, progress }))
 }
 

@@ -355,7 +355,7 @@ async fn check_form(
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ Failure::Corrupt(_)) => return Err(failure),
         Err(Failure::Address(reason)) => mistakes.address = reason,
-        Err(failure) => mistakes.request = failure.to_string(),
+        Err(failure) => mistakes.request = context.explain(&failure),
     }
     Ok(None)
 }
@@ -417,7 +417,7 @@ async fn preview_withdrawal(
     let quorums = decision.get("quorums").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let time_lock = decision.get("delay_s").and_then(Value::as_u64).unwrap_or_default();
     Ok(Preview {
-        reason: response.reason,
+        reason: response.reason.map(|reason| reason.message),
         approvals: quorums.iter().filter_map(|quorum| quorum.get("approvals")?.as_u64()).sum(),
         approvers: approver_names(context, quorums),
         time_lock: if time_lock == 0 { "None".to_owned() } else { duration(time_lock) },

@@ -53,7 +53,7 @@ fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
         Some(Waiting {
             about: if is_transfer { short_id(&item) } else { format!("{} {item}", words(job)) },
             transfer: is_transfer.then_some(item),
-            reason: waiting.reason.to_string(),
+            reason: context.presenter.message(&waiting.reason),
             signers: names.join(", "),
             since: ago(waiting.since, context.now),
         })

@@ -11,6 +11,7 @@ use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 
 use crate::{
     approvals::approval_count,
+    cells,
     escape::{Markup, markup},
     format::{capitalized, plain, time, time_left},
     frame::{Page, PageContext},
@@ -170,7 +171,7 @@ async fn proposed_policy<'a>(
                 time_left(&in_force_at.to_string(), context.now),
             )
         }
-        _ => ("Won’t come into force", plain(row.text("reason"))),
+        _ => ("Won’t come into force", plain(cells::reason(row, "reason"))),
     };
     Ok(ProposedPolicy {
         row,

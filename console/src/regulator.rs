@@ -71,7 +71,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         exceptions,
         policy: policy(&context, report.period.from).await?,
         users: application.users().await?,
-        checkpoint: application.checkpoint_view().ok(),
+        checkpoint: application.checkpoint_view(&context.presenter).ok(),
     };
     context.page("Report for regulators", &page)
 }

@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     approvals::approval_count,
+    cells,
     day::{DAY_S, DayEvent, day},
     escape::Markup,
     format::{self, Tone, short_id, state_as, words},
@@ -58,7 +59,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in-force")).await?;
     let signers = signers(&context).await?;
     let events = day(&context, &refusals, &signers).await?;
-    let interruptions = application.interruptions();
+    let interruptions = application.interruptions(&context.presenter);
     let is_recent = |row: &&Row| {
         row.read::<Timestamp>("refused_at").is_ok_and(|at| context.now < at.plus_seconds(DAY_S))
     };
@@ -70,12 +71,12 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         stopped: stopped(&context, &freezes, &signers).await?,
         officer_freezes: by_officer(&freezes),
         refusal: refusals.first().filter(is_recent),
-        alerts: application.alerts(),
+        alerts: application.alerts(&context.presenter),
         events: context.behind.is_none().then_some(events),
         signers: &signers,
         in_use: signers.iter().filter(|row| row.get("retired") != true).collect(),
         figures: application.signer_figures(),
-        log: application.checkpoint_view().ok(),
+        log: application.checkpoint_view(&context.presenter).ok(),
     };
     context.page("Security", &page)
 }
@@ -124,11 +125,12 @@ fn stopped_names(interruptions: &[Interruption]) -> String {
     if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
 }
 
-/// Removes the interruptions that the page shows as freezes. An interruption's reason ends with that of its freeze.
+/// Removes the interruptions that the page shows as freezes.
 fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec<Interruption> {
     interruptions.retain(|stop| {
         !freezes.iter().any(|row| {
-            row.text("covers") == stop.covers && stop.reason.ends_with(row.text("reason"))
+            row.text("covers") == stop.covers
+                && stop.reason.params.get("note") == Some(row.get("reason"))
         })
     });
     interruptions
@@ -191,9 +193,9 @@ fn signer_state(row: &Row) -> (Markup, &str) {
     let behind = row.get("behind").as_u64();
     let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
     let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
-        (false, _) => (Tone::Stopped, "Quarantined", row.text("quarantined_reason")),
+        (false, _) => (Tone::Stopped, "Quarantined", cells::reason(row, "quarantined_reason")),
         (true, _) if row.get("offline") == true => (Tone::Paid, "Visited by custodians", ""),
-        (true, None) => (Tone::Held, "Offline", row.text("reason")),
+        (true, None) => (Tone::Held, "Offline", cells::reason(row, "reason")),
         (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),
         (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),
         (true, Some(0)) => (Tone::Paid, "Ready", ""),

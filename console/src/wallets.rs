@@ -137,7 +137,7 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, Failure> {
         state_as(Tone::Ended, "Replaced")
     } else if runs_low(context, row)? {
         state_as(Tone::Held, "Runs low")
-    } else if !row.text("state_reason").is_empty() {
+    } else if !row.get("state_reason").is_null() {
         state_as(Tone::Waits, "Waits")
     } else {
         plain("Active")
@@ -226,7 +226,9 @@ async fn own_node(
         liquidity.unwrap_or_else(|_elapsed| Err(Failure::Unavailable("it is too slow".to_owned())));
     let (problem, funds) = match liquidity {
         Ok(liquidity) => (None, Some((context.now, liquidity))),
-        Err(failure) => (Some(failure.to_string()), context.application.last_liquidity(network)),
+        Err(failure) => {
+            (Some(context.explain(&failure)), context.application.last_liquidity(network))
+        }
     };
     let mut rows = Vec::new();
     for state in PAYING_STATES {

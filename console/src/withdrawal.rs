@@ -17,8 +17,8 @@ use crate::{
     calls, cells,
     escape::{Markup, markup},
     format::{
-        self, Tone, asset_name, compared_address, copyable_id, duration, entry, exact_time,
-        explorer_link, full_amount, joined, plain, short_id,
+        self, Tone, asset_name, capitalized, compared_address, copyable_id, duration, entry,
+        exact_time, explorer_link, full_amount, joined, plain, short_id,
     },
     frame::{Page, PageContext},
     list::endpoint,
@@ -158,7 +158,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         cosigned: context.cosigned,
         tokens: &context.tokens,
     };
-    let waiting = waiting(&context, &row)?;
+    let waiting = capitalized(&waiting(&context, &row)?);
     let is_early =
         ["pending-screening", "awaiting-approval", "approved"].contains(&row.text("state"));
     let page = Withdrawal {
@@ -235,7 +235,7 @@ impl Timeline<'_> {
         let mut steps: Vec<_> = entries.iter().filter_map(|entry| self.step(entry)).collect();
         if is_in_progress(self.row) {
             if !waiting.is_empty() {
-                steps.push(Step::new(Tone::Going, format!("Waiting for {waiting}"), ""));
+                steps.push(Step::new(Tone::Going, waiting, ""));
             }
             steps.push(Step::new(Tone::Waits, "Paid, once the blockchain confirms it", ""));
         }
@@ -274,7 +274,7 @@ impl Timeline<'_> {
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
         let row = self.row;
         let done = |title: &str| Step::new(Tone::Paid, title, "");
-        let ended = |title: &str| Step::new(Tone::Stopped, title, row.text("reason"));
+        let ended = |title: &str| Step::new(Tone::Stopped, title, cells::reason(row, "reason"));
         Some(match kind {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
@@ -314,7 +314,7 @@ impl Timeline<'_> {
             }
             "transfer.canceled-on-chain" => ended("Canceled on the blockchain"),
             "transfer.attempts-expired" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
+            "transfer.failed" => Step::new(Tone::Held, "Failed", cells::reason(row, "reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
             "transfer.canceled" => ended("Canceled by its initiator"),
@@ -333,7 +333,7 @@ impl Timeline<'_> {
     fn refusal(&self, at: u64) -> Step {
         let refusal = row_at(self.item.rows("refusals"), at);
         let title = format!("Refused by signer …{}", short_id(refusal.text("signer")));
-        let reason = format!("{} ({})", refusal.text("reason"), refusal.text("code"));
+        let reason = format!("{} ({})", cells::reason(&refusal, "reason"), refusal.text("code"));
         Step { detail: self.compare_refused(&refusal), ..Step::new(Tone::Stopped, title, reason) }
     }
 
@@ -398,10 +398,10 @@ mod tests {
         let entry =
             |position: u64, kind: &str| json!({ "position": position, "kind": kind, "time": time });
         let decision = json!({ "verdicts": [
-            { "rule": "<b>", "passed": true, "reason": "the destination is on the allowlist" },
+            { "rule": "<b>", "passed": true, "reason": { "message": "<b> is allowed" } },
         ]});
         let row = json!({
-            "state": "failed", "initiator": "ian-1", "reason": "<script>", "decision": decision,
+            "state": "failed", "initiator": "ian-1", "reason": { "message": "<script>" }, "decision": decision,
             "delay_s": 600,
         });
         let item = json!({
@@ -412,7 +412,7 @@ mod tests {
             ],
             "proposal": { "votes": [{ "position": 3, "approver": "ada" }] },
             "refusals": [
-                { "position": 5, "signer": "oslo", "code": "signer-expired", "reason": "too late" },
+                { "position": 5, "signer": "oslo", "code": "signer-expired", "reason": { "message": "too late" } },
             ],
         });
         let row = Row(row.as_object().unwrap().clone());

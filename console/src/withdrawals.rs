@@ -7,7 +7,7 @@ use strongroom_projections::{Filter, Row, TRANSFERS};
 
 use crate::{
     approvals::{approval_count, missing_approvers},
-    calls,
+    calls, cells,
     escape::Markup,
     format::{
         Tone, confirmations, duration, joined, name, plain, seconds_between, short_address, state,
@@ -156,16 +156,11 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
         state: transfer_state(context, row),
         note: match (freeze, row.text("state")) {
             (Some(freeze), _) => freeze.to_owned(),
-            (None, "awaiting-approval") => format!("by {}", waiting(context, row)?),
+            (None, "awaiting-approval") => format!("by {}", awaited_approvers(context, row)),
             (None, _) if is_in_progress(row) => {
-                waiting(context, row)?.trim_start_matches("the blockchain: ").to_owned()
+                confirmations(row).map_or_else(|| waiting(context, row), Ok)?
             }
-            // The rule's name would fill the cell. The withdrawal's page has it.
-            (None, "refused") => {
-                let reason = row.text("reason");
-                reason.split_once("): ").map_or(reason, |(_, words)| words).to_owned()
-            }
-            (None, _) => row.text("reason").to_owned(),
+            (None, _) => cells::reason(row, "reason").to_owned(),
         },
         requested: context.ago(row, "requested_at")?,
     })
@@ -213,34 +208,34 @@ pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'stat
     Some(if freeze.covers_everything() { "All withdrawals are frozen." } else { freeze.lead() })
 }
 
-/// What or whom a transfer waits for.
-pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failure> {
+/// The approvers whose votes a transfer still needs.
+fn awaited_approvers(context: &PageContext, row: &Row) -> String {
     let proposal =
         context.proposals.iter().find(|proposal| proposal.get("proposal") == row.get("proposal"));
-    Ok(match (row.text("state"), proposal) {
-        ("awaiting-approval", _) if context.waits_for_me(row) => "you".to_owned(),
-        ("awaiting-approval", Some(proposal)) => {
+    match proposal {
+        _ if context.waits_for_me(row) => "you".to_owned(),
+        Some(proposal) => {
             let who = missing_approvers(&context.names, proposal);
             format!("{}: {}", who.as_deref().unwrap_or("approvers"), approval_count(proposal))
         }
-        ("awaiting-approval", None) => "approvers".to_owned(),
-        ("approved", _) => {
+        None => "approvers".to_owned(),
+    }
+}
+
+/// What a transfer waits for, as a complete lowercase clause.
+pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failure> {
+    let state_reason = || cells::reason(row, "state_reason").to_owned();
+    Ok(match row.text("state") {
+        "awaiting-approval" => format!("waiting for {}", awaited_approvers(context, row)),
+        "approved" => {
             let approved_at: Timestamp = row.read("approved_at")?;
             match seconds_between(context.now, approved_at.plus_seconds(row.read("delay_s")?)) {
-                0 => row.text("state_reason").to_owned(),
-                seconds => format!("time lock, {}", duration(seconds)),
+                0 => state_reason(),
+                seconds => format!("the time lock ends in {}", duration(seconds)),
             }
         }
-        _ => confirmations(row).map_or_else(
-            // Pages put "Waiting for" before it, and the reason about observers is a whole sentence.
-            || {
-                row.text("state_reason")
-                    .trim_start_matches("it waits for ")
-                    .trim_start_matches("waiting for ")
-                    .to_owned()
-            },
-            |so_far| format!("the blockchain: {so_far}"),
-        ),
+        _ => confirmations(row)
+            .map_or_else(state_reason, |so_far| format!("waiting for the blockchain: {so_far}")),
     })
 }
 

@@ -122,6 +122,13 @@ impl Labels {
         })
     }
 
+    /// Returns a copy that has only these entities' labels.
+    #[must_use]
+    pub fn subset(&self, entities: impl IntoIterator<Item = LabelTarget>) -> Self {
+        let history = |entity: LabelTarget| Some((entity, self.given.get(&entity)?.clone()));
+        Self { given: entities.into_iter().filter_map(history).collect(), changes: self.changes }
+    }
+
     /// Returns the sequence number of the latest change, for use with [`Self::after`]. `None` if no
     /// label was ever set.
     pub(crate) fn last_change(&self) -> Option<u64> {

@@ -111,7 +111,9 @@ impl Application {
             self.bus().read(|state| message_view(state, chosen, caller.user, now));
         // The text names entries by their hashes. Until they are durable, a crash can put others in their place.
         self.bus().durable().await;
-        Ok(approval_message?)
+        let (message, refusals) = approval_message?;
+        let left_out = self.left_out_views(caller, refusals).await;
+        Ok(views::BulkApprovalMessage { left_out, ..message })
     }
 
     async fn bulk_approve(
@@ -129,12 +131,11 @@ impl Application {
         let recorded = proposals_with(&outcome, "proposal.approved");
         let now = self.bus().now();
         // The entry doesn't say why an approval is missing, so the reasons are those of this moment.
-        let left_out = self.bus().read(|state| {
+        let refusals = self.bus().read(|state| {
             let missing = proposals.iter().filter(|id| !recorded.contains(id));
-            missing
-                .map(|id| left_out_view(*id, explain_skipped(state, *id, approver, now)))
-                .collect()
+            missing.map(|id| (*id, explain_skipped(state, *id, approver, now))).collect()
         });
+        let left_out = self.left_out_views(&caller, refusals).await;
         Ok(views::BulkApprovalResult {
             approver: approver.to_string(),
             approved: as_texts(&recorded),
@@ -143,31 +144,50 @@ impl Application {
             position: outcome.position,
         })
     }
+
+    async fn left_out_views(
+        &self,
+        caller: &Caller,
+        refusals: Refusals,
+    ) -> Vec<views::LeftOutProposal> {
+        let presenter = self.presenter_with(caller, !refusals.is_empty()).await;
+        let left_out = refusals.into_iter().map(|(proposal, refusal)| views::LeftOutProposal {
+            proposal: proposal.to_string(),
+            code: refusal.code.id().to_owned(),
+            reason: presenter.view(&refusal.reason),
+        });
+        left_out.collect()
+    }
 }
 
+/// The proposals that a bulk approval leaves out, and why.
+type Refusals = Vec<(ProposalId, Refusal)>;
+
+/// Returns the refusals separately, because they can't be rendered while the state is locked.
 fn message_view(
     state: &State,
     chosen: Option<&[ProposalId]>,
     approver: UserId,
     now: Timestamp,
-) -> Result<views::BulkApprovalMessage, Refusal> {
+) -> Result<(views::BulkApprovalMessage, Refusals), Refusal> {
     let mut proposals =
         if chosen.is_none() { oldest_waiting(state, approver, now) } else { Vec::new() };
-    let mut left_out = Vec::new();
+    let mut refusals = Vec::new();
     for &id in chosen.unwrap_or_default() {
         match can_bulk_approve(state, id, approver, now) {
             Ok(()) => proposals.push(id),
-            Err(refusal) => left_out.push(left_out_view(id, refusal)),
+            Err(refusal) => refusals.push((id, refusal)),
         }
     }
     let approval_message =
         (!proposals.is_empty()).then(|| bulk_approval_message(state, &proposals, approver));
-    Ok(views::BulkApprovalMessage {
+    let message = views::BulkApprovalMessage {
         approver: approver.to_string(),
         proposals: as_texts(&proposals),
         approval_message: approval_message.transpose()?,
-        left_out,
-    })
+        left_out: Vec::new(),
+    };
+    Ok((message, refusals))
 }
 
 /// Returns the oldest proposals that the user can approve in bulk. It doesn't search the approved transfers, because
@@ -195,10 +215,4 @@ fn proposals_with(outcome: &Outcome, kind: &str) -> BTreeSet<ProposalId> {
 
 fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
     ids.into_iter().map(ToString::to_string).collect()
-}
-
-fn left_out_view(proposal: ProposalId, refusal: Refusal) -> views::LeftOutProposal {
-    let Refusal { code, reason } = refusal;
-    let reason = reason.to_string();
-    views::LeftOutProposal { proposal: proposal.to_string(), code: code.id().to_owned(), reason }
 }

@@ -25,7 +25,7 @@ use strongroom_projections::evidence::EvidenceReport;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Failure, Operation,
+    Application, Call, Failure, Operation, ReasonPresenter,
     freezes::StatedReason,
     operation::{get, post},
     views,
@@ -104,8 +104,8 @@ fn from_compliance_server() -> Vec<Operation> {
 
 fn about_discrepancies() -> Vec<Operation> {
     vec![
-        get("read-reconciliation", "/api/v1/reconciliation", |application, _| async move {
-            Ok(application.reconciliation_status())
+        get("read-reconciliation", "/api/v1/reconciliation", |application, call| async move {
+            Ok(application.reconciliation_status(&application.presenter(&call.caller).await))
         })
         .says(
             "Says when the server last compared its log with the blockchains and its reports.",
@@ -233,7 +233,10 @@ impl Application {
 
     /// Returns the time of each last comparison between the log and other records, and the contracts of tokens that were
     /// paid to us although no client could be credited with them.
-    pub fn reconciliation_status(&self) -> views::ReconciliationStatus {
+    pub fn reconciliation_status(
+        &self,
+        presenter: &ReasonPresenter,
+    ) -> views::ReconciliationStatus {
         let last_comparison = self.0.parts.last_comparison.as_ref();
         let times = last_comparison.map(LastComparison::times).unwrap_or_default();
         let comparisons = times.into_iter().map(|(item, compared_at)| {
@@ -242,7 +245,7 @@ impl Application {
                 subject: item.to_string(),
                 compared_at: compared_at.map(|at| at.to_string()),
                 fails: waiting.as_ref().is_some_and(|waiting| waiting.is_error),
-                state_reason: waiting.map(|waiting| waiting.reason.to_string()),
+                state_reason: waiting.map(|waiting| presenter.view(&waiting.reason)),
             }
         });
         let tokens = self.bus().read(State::tokens);
@@ -259,7 +262,7 @@ impl Application {
         // The job raises an alert if it has skipped blocks, or if the node has another chain.
         let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
             let waiting = self.worker().waiting(Blocks::NAME, network);
-            let reason = waiting.filter(|waiting| waiting.alert.is_some())?.reason.to_string();
+            let reason = presenter.view(&waiting.filter(|waiting| waiting.alert.is_some())?.reason);
             Some(views::UnreadBlocks { network: network.to_string(), reason })
         });
         views::ReconciliationStatus {

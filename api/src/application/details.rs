@@ -27,7 +27,7 @@ use strongroom_projections::{
     RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
-use super::{Application, keys::drill_due_at};
+use super::{Application, ReasonPresenter, keys::drill_due_at};
 
 /// Something that is returned with a row if a caller requests the row alone.
 pub enum Detail {
@@ -47,7 +47,7 @@ pub enum Detail {
 /// work at the moment, on its configuration, or on the time.
 pub struct ComputedField {
     pub column: Column,
-    pub read: fn(&Application, &Row) -> Result<Value, QueryError>,
+    pub read: fn(&Application, &ReasonPresenter, &Row) -> Result<Value, QueryError>,
 }
 
 /// While the added fields of a detail are read, its row has the row that it belongs to under this name.
@@ -87,21 +87,19 @@ const RECEIPT: ComputedField = ComputedField {
         "/api/v1/postings/1200/receipt?event=3",
         "The path that returns the posting's receipt.",
     ),
-    read: |_, row| {
+    read: |_, _, row| {
         Ok(format!("/api/v1/postings/{}/receipt?event={}", row.position(), row.get("number"))
             .into())
     },
 };
 
 const WALLET_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
-        "state_reason",
-        "internal transfers that are not over",
+    column: Column::reason("state_reason",
         "If something is to be moved to the wallet's omnibus address, or to its successor: what this \
          waits for.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[InternalTransfers::NAME], row, "wallet"),
+    read: |application, presenter, row| waiting(application, presenter, &[InternalTransfers::NAME], row, "wallet"),
 };
 
 const LEFT_BEHIND: ComputedField = ComputedField {
@@ -112,7 +110,7 @@ const LEFT_BEHIND: ComputedField = ComputedField {
          it is too little. A transfer can still move it.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         let wallet: WalletId = row.read("wallet")?;
         let amounts = application.bus().read(|state| rotation_dust(state, wallet));
         Ok(json!(amounts.filter(|amounts| !amounts.is_empty())))
@@ -137,7 +135,7 @@ const FULL_PATH: ComputedField = ComputedField {
         "m/0/7 of key 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
         "How the address is derived, with the key from which it is derived.",
     ),
-    read: |application, row| {
+    read: |application, _, row| {
         let key: KeyId = row.read("key")?;
         let branch: Branch = row.read("branch")?;
         let path = AddressPath { branch, index: row.read("number")? };
@@ -150,18 +148,19 @@ const FULL_PATH: ComputedField = ComputedField {
 };
 
 const KEY_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
+    column: Column::reason(
         "state_reason",
-        "signer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f is offline",
         "What the signers wait for while they generate the key or change its participants.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[Ceremonies::NAME, Proofs::NAME], row, "key"),
+    read: |application, presenter, row| {
+        waiting(application, presenter, &[Ceremonies::NAME, Proofs::NAME], row, "key")
+    },
 };
 
 const NOT_BACKED_UP: ComputedField = ComputedField {
     column: Column::ids("not_backed_up", "The signers whose share of the key has no backup."),
-    read: |_, row| Ok(not_backed_up(row)),
+    read: |_, _, row| Ok(not_backed_up(row)),
 };
 
 const DRILL_DUE_AT: ComputedField = ComputedField {
@@ -169,12 +168,12 @@ const DRILL_DUE_AT: ComputedField = ComputedField {
         "drill_due_at",
         "Until when officers should test again that their shards restore the share.",
     ),
-    read: |_, row| Ok(json!(drill_due_at(last_drill(row)?))),
+    read: |_, _, row| Ok(json!(drill_due_at(last_drill(row)?))),
 };
 
 const DRILL_OVERDUE: ComputedField = ComputedField {
     column: Column::boolean("drill_overdue", "Whether this test is overdue."),
-    read: |application, row| {
+    read: |application, _, row| {
         let is_late = drill_due_at(last_drill(row)?) < application.bus().now();
         Ok((is_late && row.get("in_use") == true).into())
     },
@@ -186,11 +185,13 @@ const UNUSABLE_KEYS: ComputedField = ComputedField {
         UNUSABLE_KEY_COLUMNS,
         "Keys that the signer can't use at the moment, although it responds.",
     ),
-    read: |application, row| {
+    read: |application, presenter, row| {
         let unusable_keys = application.0.parts.signers.unusable_keys().into_iter();
         let keys_of_signer =
             unusable_keys.filter(|((signer, _), _)| row.text("signer") == signer.to_string());
-        let keys = keys_of_signer.map(|((_, key), reason)| json!({ "key": key, "reason": reason }));
+        let keys = keys_of_signer.map(
+            |((_, key), reason)| json!({ "key": key, "reason": presenter.view(&reason.into()) }),
+        );
         Ok(keys.collect())
     },
 };
@@ -201,7 +202,7 @@ const ENTRIES_BEHIND: ComputedField = ComputedField {
         "How many entries of the log the signer hasn't verified yet. Empty if it isn't connected.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         let signer: SignerId = row.read("signer")?;
         let verified = application.0.parts.signers.positions().get(&signer).copied();
         let head = application.bus().log().head().position.get();
@@ -210,17 +211,12 @@ const ENTRIES_BEHIND: ComputedField = ComputedField {
 };
 
 const RESERVES_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
-        "state_reason",
-        "wallets are being compared with litecoin-regtest",
-        "What the proof waits for.",
-    )
-    .optional(),
-    read: |application, row| {
+    column: Column::reason("state_reason", "What the proof waits for.").optional(),
+    read: |application, presenter, row| {
         // The job has one item for all proofs, so its reason is about the open one.
         let is_open = read_open_epoch(application, row, |_| ()).is_some();
         let waiting = application.worker().waiting(Epochs::NAME, ITEM).filter(|_| is_open);
-        Ok(json!(waiting.map(|waiting| waiting.reason.to_string())))
+        Ok(json!(waiting.map(|waiting| presenter.view(&waiting.reason))))
     },
 };
 
@@ -230,7 +226,7 @@ const UNPROVEN_WALLETS: ComputedField = ComputedField {
         "While the proof isn't sealed: how many wallets have keys that haven't signed.",
     )
     .optional(),
-    read: |application, row| Ok(json!(read_open_epoch(application, row, Epoch::unproven))),
+    read: |application, _, row| Ok(json!(read_open_epoch(application, row, Epoch::unproven))),
 };
 
 /// Reads something of the row's proof of reserves. `None` if that is already sealed, because only the open
@@ -248,7 +244,7 @@ const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
         "While the transaction is in a block, but not confirmed: how many confirmations it has.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         // The job waits for the block that makes the transaction final. The transaction's own block is its first
         // confirmation, so it is `needed - 1` blocks below that one.
         let waiting = application.worker().waiting(Transfers::NAME, row.text("transaction"));
@@ -264,13 +260,14 @@ const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
 };
 
 const DEPOSIT_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
+    column: Column::reason(
         "state_reason",
-        "required checks wait for the client (ownership)",
         "Whom the deposit waits for while observers or compliance check it.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[Screenings::NAME], row, "deposit"),
+    read: |application, presenter, row| {
+        waiting(application, presenter, &[Screenings::NAME], row, "deposit")
+    },
 };
 
 const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
@@ -279,7 +276,7 @@ const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
         "While the deposit waits for more blocks: how many have confirmed it. Empty if no node responds.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         let is_waiting = row.text("state") == "confirming";
         let last_height = last_height(application, row)?;
         let deposit_height: u64 = row.read("block_height")?;
@@ -295,7 +292,7 @@ const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
         "How many blocks must confirm it, according to the policy in force.",
     )
     .optional(),
-    read: |application, row| Ok(json!(confirmations_needed(application, row)?)),
+    read: |application, _, row| Ok(json!(confirmations_needed(application, row)?)),
 };
 
 /// Computed from `confirmations_so_far` and `confirmations_needed`, so a projection must have it after them.
@@ -306,7 +303,7 @@ const CONFIRMED_IN: ComputedField = ComputedField {
          speed.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         let network = network(application, row)?;
         let so_far: Option<u64> = row.read("confirmations_so_far")?;
         let needed: Option<u64> = row.read("confirmations_needed")?;
@@ -322,7 +319,7 @@ const EFFECT: ComputedField = ComputedField {
         "What the unsigned transaction does, as signers read it. Empty if it can't be read.",
     )
     .optional(),
-    read: |application, row| {
+    read: |application, _, row| {
         let transfer = row.read("transaction")?;
         let key = row.read("key")?;
         let unsigned = row.read("unsigned")?;
@@ -417,25 +414,25 @@ fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u
 }
 
 const TRANSFER_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
+    column: Column::reason(
         "state_reason",
-        "a signer is offline",
         "What the transfer waits for, if a user may want to know.",
     )
     .optional(),
-    read: |application, row| {
-        waiting(application, &[Transfers::NAME, Screenings::NAME], row, "transaction")
+    read: |application, presenter, row| {
+        waiting(application, presenter, &[Transfers::NAME, Screenings::NAME], row, "transaction")
     },
 };
 
 const ALLOWANCE_STATE_REASON: ComputedField = ComputedField {
-    column: Column::text(
+    column: Column::reason(
         "allowance_state_reason",
-        "the revocation",
         "While the contract of this call may have an allowance: what the end of that waits for.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[Allowances::NAME], row, "transaction"),
+    read: |application, presenter, row| {
+        waiting(application, presenter, &[Allowances::NAME], row, "transaction")
+    },
 };
 
 pub const COSIGNERS: ComputedField = ComputedField {
@@ -445,7 +442,7 @@ pub const COSIGNERS: ComputedField = ComputedField {
         "If several users or machines sign for the wallet: who can sign the newest attempt, and \
          who has.",
     ),
-    read: |application, row| {
+    read: |application, _, row| {
         let transfer: TransferId = row.read("transaction")?;
         Ok(json!(application.cosigners(transfer)))
     },
@@ -460,7 +457,7 @@ const COSIGNER_COLUMNS: &[Column] = &[
 
 const UNUSABLE_KEY_COLUMNS: &[Column] = &[
     Column::id("key", "The key's id."),
-    Column::text("reason", "the token doesn't respond", "What the signer said."),
+    Column::reason("reason", "Why the signer can't use the key."),
 ];
 
 pub(super) fn added_to(projection: &Projection) -> &'static [ComputedField] {
@@ -480,13 +477,14 @@ pub fn columns(projection: &Projection) -> impl Iterator<Item = &'static Column>
 #[expect(clippy::unnecessary_wraps, reason = "as the other functions of the table")]
 fn waiting(
     application: &Application,
+    presenter: &ReasonPresenter,
     jobs: &[&'static str],
     row: &Row,
     id_column: &str,
 ) -> Result<Value, QueryError> {
     let mut waiting_items =
         jobs.iter().filter_map(|job| application.worker().waiting(job, row.text(id_column)));
-    Ok(waiting_items.next().map_or(Value::Null, |item| item.reason.to_string().into()))
+    Ok(json!(waiting_items.next().map(|item| presenter.view(&item.reason))))
 }
 
 /// The streams of a transfer, of its proposal, and of what compliance reported about it.

@@ -4,20 +4,23 @@ use std::collections::BTreeSet;
 
 use strongroom_commands::transfer::trusted_participants;
 use strongroom_domain::{
-    KeyId, SignerId, State, WalletId,
+    KeyId, Reason, SignerId, State, WalletId,
     freeze::{ActiveFreeze, FreezeScope},
     key::{Key, KeyScheme},
     labels::LabelTarget,
 };
 
-use super::{Application, Operation, operation::get, views};
-use crate::authorization::{LoadShedding, OPERATORS};
+use super::{Application, Operation, ReasonPresenter, operation::get, views};
+use crate::{
+    authorization::{LoadShedding, OPERATORS},
+    reasons,
+};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read-interruptions", "/api/v1/interruptions", |application, _| async move {
-            Ok(application.interruptions())
+        get("read-interruptions", "/api/v1/interruptions", |application, call| async move {
+            Ok(application.interruptions(&application.presenter(&call.caller).await))
         })
         .says(
             "Returns what stops withdrawals now, such as a freeze.",
@@ -29,9 +32,27 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
+/// A [`views::Interruption`] whose reason isn't rendered yet.
+pub(super) struct Interruption {
+    pub(super) covers: String,
+    label: Option<String>,
+    pub(super) everything: bool,
+    reason: Reason,
+}
+
 impl Application {
     /// Returns first what stops all of them.
-    pub fn interruptions(&self) -> Vec<views::Interruption> {
+    pub fn interruptions(&self, presenter: &ReasonPresenter) -> Vec<views::Interruption> {
+        let view = |Interruption { covers, label, everything, reason }| views::Interruption {
+            covers,
+            label,
+            everything,
+            reason: presenter.view(&reason),
+        };
+        self.current_interruptions().into_iter().map(view).collect()
+    }
+
+    pub(super) fn current_interruptions(&self) -> Vec<Interruption> {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
         let keys: Vec<KeyId> = self.bus().read(|state| {
             interruptions
@@ -52,15 +73,13 @@ impl Application {
         interruptions
     }
 
-    fn unsigned_log(&self) -> Option<views::Interruption> {
-        let trouble = match self.checkpoint() {
-            Ok(_) => self.checkpoints().health().trouble,
-            Err(missing) => Some(missing.to_string()),
-        };
-        let reason =
-            format!("too few witnesses sign the log, so signers sign nothing: {}", trouble?);
+    fn unsigned_log(&self) -> Option<Interruption> {
+        let is_first = self.checkpoints().published().is_none();
+        let trouble = self.checkpoints().health().trouble.map(Into::into);
+        let cause = trouble.or_else(|| is_first.then(reasons::first_checkpoint_pending))?;
+        let reason = reasons::interrupted_by_missing_witnesses(cause);
         let covers = FreezeScope::Everything.to_string();
-        Some(views::Interruption { covers, label: None, everything: true, reason })
+        Some(Interruption { covers, label: None, everything: true, reason })
     }
 }
 
@@ -73,29 +92,23 @@ fn paying_wallet(key: &Key) -> Option<WalletId> {
 }
 
 /// `able` are the signers that can use the key now.
-fn stopped_wallet(
-    state: &State,
-    key: KeyId,
-    able: &BTreeSet<SignerId>,
-) -> Option<views::Interruption> {
+fn stopped_wallet(state: &State, key: KeyId, able: &BTreeSet<SignerId>) -> Option<Interruption> {
     let key = state.keys.get(&key)?;
     let wallet = paying_wallet(key)?;
     let existing = key.existing().ok()?;
     let threshold = usize::from(existing.plan.threshold);
     let trusted = BTreeSet::from_iter(trusted_participants(state, existing));
     let reason = match able.intersection(&trusted).count() {
-        _ if matches!(key, Key::Quarantined(_)) => "its key is quarantined".to_owned(),
-        count if count < threshold => {
-            format!("its key needs {threshold} signers, but only {count} can sign")
-        }
+        _ if matches!(key, Key::Quarantined(_)) => reasons::interrupted_by_key_quarantine(),
+        count if count < threshold => reasons::interrupted_by_missing_signers(threshold, count),
         _ => return None,
     };
     let covers = FreezeScope::Wallet(wallet).to_string();
     let label = state.labels.get(LabelTarget::Wallet(wallet)).map(ToString::to_string);
-    Some(views::Interruption { covers, label, everything: false, reason })
+    Some(Interruption { covers, label, everything: false, reason })
 }
 
-fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
+fn interruption(state: &State, frozen: &ActiveFreeze) -> Interruption {
     let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let label = match &frozen.scope {
         FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
@@ -108,10 +121,10 @@ fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
         }
         FreezeScope::Everything => None,
     };
-    views::Interruption {
+    Interruption {
         covers: frozen.scope.to_string(),
         label,
         everything: frozen.scope == FreezeScope::Everything,
-        reason: format!("frozen by an officer: {}", frozen.reason),
+        reason: reasons::interrupted_by_freeze(&frozen.reason),
     }
 }

@@ -13,13 +13,13 @@ use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, in
 use utoipa::IntoParams;
 
 use super::{
-    Application, Call, Caller, Failure, Operation,
+    Application, Call, Caller, Failure, Operation, ReasonPresenter,
     details::{Detail, transfer_streams},
     operation::{get, get_with_query},
     reads::Paging,
     views,
 };
-use crate::authorization::LOG_READERS;
+use crate::{authorization::LOG_READERS, reasons};
 
 /// The longest time for which a caller can wait for new entries. It is less than the time limit of a request.
 const MAX_WAIT_S: u64 = 20;
@@ -46,8 +46,8 @@ pub(super) fn operations() -> Vec<Operation> {
         })
         .says("Returns the number and the hash of the log's newest entry.", "")
         .roles(&Role::ALL),
-        get("read-log-checkpoint", "/api/v1/log/checkpoint", |application, _| async move {
-            application.checkpoint_view()
+        get("read-log-checkpoint", "/api/v1/log/checkpoint", |application, call| async move {
+            application.checkpoint_view(&application.presenter(&call.caller).await)
         })
         .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
         .roles(&Role::ALL),
@@ -182,20 +182,26 @@ impl Application {
     /// Returns the newest checkpoint that enough witnesses have cosigned.
     pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, Failure> {
         self.checkpoints().published().ok_or_else(|| {
-            let reason = self.checkpoints().health().trouble;
-            let reason = reason.unwrap_or_else(|| "the first one is being signed".to_owned());
+            let reason = self.checkpoints().health().trouble.map(Into::into);
+            let reason = reason.unwrap_or_else(reasons::first_checkpoint_pending);
             Failure::Unavailable(format!("there is no checkpoint yet: {reason}"))
         })
     }
 
-    pub fn checkpoint_view(&self) -> Result<views::Checkpoint, Failure> {
+    pub fn checkpoint_view(
+        &self,
+        presenter: &ReasonPresenter,
+    ) -> Result<views::Checkpoint, Failure> {
         let checkpoint = self.checkpoint()?;
         let health = self.checkpoints().health();
         let entries = self.bus().log().head().position.get();
         let age_s = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         let cosigned_by = checkpoint.cosigners.iter().map(|cosigner| cosigner.name.to_string());
         let response = |(name, at)| views::LastWitnessResponse { name, age_s: age_s(at) };
-        let silent = |(name, reason)| views::SilentWitness { name, reason };
+        let silent = health.silent.into_iter().map(|(name, reason)| views::SilentWitness {
+            name,
+            reason: presenter.view(&reason.into()),
+        });
         Ok(views::Checkpoint {
             origin: checkpoint.origin.clone(),
             size: checkpoint.head.size,
@@ -204,8 +210,8 @@ impl Application {
             age_s: age_s(checkpoint.since),
             cosigned_by: cosigned_by.collect(),
             responses: health.cosigned_at.into_iter().map(response).collect(),
-            silent: health.silent.into_iter().map(silent).collect(),
-            trouble: health.trouble,
+            silent: silent.collect(),
+            trouble: health.trouble.map(|reason| presenter.view(&reason.into())),
         })
     }
 

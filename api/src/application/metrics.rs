@@ -174,8 +174,10 @@ impl Application {
 
     /// The interruptions of withdrawals, and backups. The age of the last one is infinite if there is none.
     fn safety_metrics(&self, text: &mut MetricsText) {
-        let (everything, some): (Vec<_>, Vec<_>) =
-            self.interruptions().into_iter().partition(|interruption| interruption.everything);
+        let (everything, some): (Vec<_>, Vec<_>) = self
+            .current_interruptions()
+            .into_iter()
+            .partition(|interruption| interruption.everything);
         let counts = [("everything", everything.len()), ("some", some.len())];
         text.by_label("strongroom_interruptions", "covers", counts);
         let (overdue, missing) = self.backup_counts();

@@ -11,9 +11,10 @@ use strongroom_projections::{
 use tokio::time::Instant;
 
 use super::{
-    Application, CONSISTENT_WITHIN, Caller, Failure, Operation,
+    Application, CONSISTENT_WITHIN, Caller, Failure, Operation, ReasonPresenter,
     details::{Detail, PARENT, added_to, key_column},
     operation::get,
+    presenter::reason_columns,
     views,
 };
 
@@ -68,9 +69,12 @@ impl Application {
     ) -> Result<(Vec<Row>, Option<u64>), Failure> {
         let filter = filter.for_clients(caller.clients.clone());
         let application = self.clone();
+        let has_reasons = reason_columns(projection).next().is_some();
+        let presenter = self.presenter_with(caller, has_reasons).await;
         let rows = self.read(move |view| {
             let (mut rows, next) = view.page(projection, &filter, page)?;
-            rows.iter_mut().try_for_each(|row| application.add_fields(projection, row))?;
+            rows.iter_mut()
+                .try_for_each(|row| application.add_fields(&presenter, projection, row))?;
             Ok((rows, next))
         });
         rows.await
@@ -102,7 +106,9 @@ impl Application {
         projections.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
         let row = self.stop_if_corrupt(projections.find_applied(projection, &filter).await)?;
         let mut row = row.ok_or(Failure::NotFound { what: projection.row, id })?;
-        self.stop_if_corrupt(self.add_fields(projection, &mut row))?;
+        let has_reasons = reason_columns(projection).any(|column| !row.get(column.name).is_null());
+        let presenter = self.presenter_with(caller, has_reasons).await;
+        self.stop_if_corrupt(self.add_fields(&presenter, projection, &mut row))?;
         Ok(row)
     }
 
@@ -117,13 +123,15 @@ impl Application {
         let filter =
             Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
         let application = self.clone();
+        let has_reasons = reason_columns(projection).next().is_some();
+        let presenter = self.presenter_with(caller, has_reasons).await;
         let item = self.read(move |view| {
             let Some(mut row) = view.find(projection, &filter)? else { return Ok(None) };
-            application.add_fields(projection, &mut row)?;
+            application.add_fields(&presenter, projection, &mut row)?;
             if details.is_empty() {
                 return Ok(Some(Value::Object(row.0)));
             }
-            application.with_details(view, projection, details, row).map(Some)
+            application.with_details(&presenter, view, projection, details, row).map(Some)
         });
         item.await?.ok_or(Failure::NotFound { what: projection.row, id })
     }
@@ -131,6 +139,7 @@ impl Application {
     /// Returns an object with the row and each of its details, by name.
     fn with_details(
         &self,
+        presenter: &ReasonPresenter,
         view: &View<'_>,
         projection: &Projection,
         details: &'static [Detail],
@@ -142,7 +151,7 @@ impl Application {
                 let mut rows = view.matching(detail_projection, column, values)?;
                 for detail_row in &mut rows {
                     detail_row.set(PARENT, parent.take());
-                    self.add_fields(detail_projection, detail_row)?;
+                    self.add_fields(presenter, detail_projection, detail_row)?;
                     parent = detail_row.0.remove(PARENT).unwrap_or_default();
                 }
                 Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
@@ -166,7 +175,7 @@ impl Application {
                 Detail::Entries(streams) => {
                     (ENTRIES.name, matching(&ENTRIES, "stream", &streams(&row))?.collect())
                 }
-                Detail::Added(added) => (added.column.name, (added.read)(self, &row)?),
+                Detail::Added(added) => (added.column.name, (added.read)(self, presenter, &row)?),
             };
             item.insert(name.to_owned(), value);
         }
@@ -174,24 +183,26 @@ impl Application {
         Ok(Value::Object(item))
     }
 
-    /// Adds the fields that aren't in the log to a row, and to the rows that its columns contain.
+    /// Renders a row's reasons and adds its computed fields, also in the rows that it contains.
     pub(super) fn add_fields(
         &self,
+        presenter: &ReasonPresenter,
         projection: &'static Projection,
         row: &mut Row,
     ) -> Result<(), QueryError> {
+        presenter.render_row(projection, row);
         for column in projection.columns {
             let Kind::Rows(inner_projection) = column.kind else { continue };
             let Some(Value::Array(rows)) = row.0.get_mut(column.name) else { continue };
             for value in rows {
                 let Value::Object(fields) = value.take() else { continue };
                 let mut inner = Row(fields);
-                self.add_fields(inner_projection, &mut inner)?;
+                self.add_fields(presenter, inner_projection, &mut inner)?;
                 *value = Value::Object(inner.0);
             }
         }
         for added in added_to(projection) {
-            let value = (added.read)(self, row)?;
+            let value = (added.read)(self, presenter, row)?;
             row.set(added.column.name, value);
         }
         Ok(())

@@ -43,8 +43,9 @@ impl Application {
         }
         let account = self.row(caller, &ACCOUNTS, scope.account).await?;
         let mut statement = self.read(move |view| view.statement(scope, page)).await?;
+        let presenter = self.presenter_with(caller, false).await;
         for line in &mut statement.lines {
-            self.add_fields(&POSTINGS, line)?;
+            self.add_fields(&presenter, &POSTINGS, line)?;
         }
         Ok(AccountStatement {
             account: scope.account.to_string(),

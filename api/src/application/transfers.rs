@@ -16,7 +16,7 @@ use strongroom_domain::{
     transfer::TransferEvent,
     wallet::OutPoint,
 };
-use strongroom_projections::{ATTEMPTS, REFUSALS};
+use strongroom_projections::{ATTEMPTS, REFUSALS, Row, TRANSFERS};
 use strongroom_store::Position;
 use utoipa::ToSchema;
 
@@ -189,9 +189,10 @@ impl Application {
         let now = self.bus().now();
         let events = self.bus().read(|state| decide(state, command, now));
         let events = events.map_err(|refusal| naming_transfer(refusal.into(), transfer))?;
+        let presenter = self.presenter(caller).await;
         let (fee, fee_unknown_reason) = match estimate {
             FeeEstimate::Planned(fee) => (Some(fee), None),
-            FeeEstimate::Unknown(reason) => (None, Some(reason)),
+            FeeEstimate::Unknown(reason) => (None, Some(presenter.view(&reason.into()))),
         };
         let mut preview = views::TransferPreview {
             code: None,
@@ -203,10 +204,13 @@ impl Application {
         };
         for (_, event) in events {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
-                preview.decision = Some(views::json(&requested.decision));
+                // Rendered like the column that the transfer would have.
+                let mut row = Row::from_json(&json!({ "decision": requested.decision }));
+                presenter.render_row(&TRANSFERS, &mut row);
+                preview.decision = row.0.remove("decision");
             } else if let Event::Transfer(TransferEvent::Refused(refused)) = event {
                 preview.code = Some(refused.code.id().to_owned());
-                preview.reason = Some(refused.reason.to_string());
+                preview.reason = Some(presenter.view(&refused.reason));
             }
         }
         Ok(preview)
@@ -315,8 +319,12 @@ impl Application {
         let (attempt, mut refusals) = attempt_and_refusals.await?;
         let number = attempt.as_ref().map(|row| row.get("attempt").clone());
         refusals.retain(|refusal| Some(refusal.get("attempt")) == number.as_ref());
+        let presenter = self.presenter_with(&call.caller, !refusals.is_empty()).await;
+        for refusal in &mut refusals {
+            self.stop_if_corrupt(self.add_fields(&presenter, &REFUSALS, refusal))?;
+        }
         Ok(views::Signing {
-            state_reason: row.get("state_reason").as_str().map(str::to_owned),
+            state_reason: row.read("state_reason")?,
             transaction: id.to_string(),
             state,
             attempt,

@@ -7,16 +7,43 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Asset,
     governance::{Cosignatures, ServiceAccount, User},
+    reason::ReasonRenderer,
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;
-use strongroom_webhooks::{Message, alerts};
+use strongroom_webhooks::Message;
 use utoipa::ToSchema;
 
 use crate::caller::{Caller, Credential};
 
 /// In the log's own JSON form.
 pub type Json = serde_json::Value;
+
+/// Why something was refused, has failed or is waiting.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Reason {
+    /// A stable identifier that programs can match on. New versions can add codes.
+    #[schema(example = "interrupted_by_missing_signers")]
+    pub code: String,
+    /// The values that the message refers to. Durations are in seconds. An amount has `asset`,
+    /// `amount` in base units, and `amount_decimal`. A cause has its own `code` and `params`.
+    #[schema(value_type = Object)]
+    pub params: serde_json::Map<String, Json>,
+    /// The explanation for humans. Its wording can change, so don't parse it.
+    #[schema(example = "too few signers are available for the wallet's key: 1 of the required 2")]
+    pub message: String,
+}
+
+impl Reason {
+    pub(crate) fn new(renderer: &ReasonRenderer<'_>, reason: &strongroom_domain::Reason) -> Self {
+        Self {
+            code: reason.code().to_owned(),
+            params: renderer.json_params(reason),
+            message: renderer.message(reason),
+        }
+    }
+}
 
 /// Declares responses. `from` adds a conversion, whose fields have their source after `=`.
 macro_rules! views {
@@ -432,7 +459,7 @@ views! {
         /// When each witness last signed, if it did since the server started.
         responses: Vec<LastWitnessResponse>,
         /// Why there is no newer checkpoint, if the last attempt failed.
-        trouble: Option<String>,
+        trouble: Option<Reason>,
     }
     /// When a witness last signed a checkpoint.
     LastWitnessResponse {
@@ -446,7 +473,7 @@ views! {
         /// The witness's name.
         name: String,
         /// What it returned, or why it couldn't be asked.
-        reason: String,
+        reason: Reason,
     }
     /// How the server compares its records with the blockchains.
     ReconciliationStatus {
@@ -475,7 +502,7 @@ views! {
         /// The blockchain on which the blocks are.
         network: String,
         /// How many blocks they are and where they begin, or what is wrong with the node.
-        reason: String,
+        reason: Reason,
     }
     /// The block that the server will read again.
     BlockQueued {
@@ -498,7 +525,7 @@ views! {
         /// When the server last compared it.
         compared_at: Option<String>,
         /// What the next comparison waits for, how far it is, or why it fails.
-        state_reason: Option<String>,
+        state_reason: Option<Reason>,
         /// Whether the next comparison fails.
         fails: bool,
     }
@@ -583,7 +610,7 @@ views! {
         /// The rule of the policy that would forbid the transfer. Empty: users could approve it.
         code: Option<String>,
         /// Why the rule would forbid the transfer.
-        reason: Option<String>,
+        reason: Option<Reason>,
         /// The result of each rule of the policy, who would have to approve, and how long the transfer would wait.
         #[schema(value_type = Option<PolicyDecision>)]
         decision: Option<Json>,
@@ -592,8 +619,7 @@ views! {
         #[schema(value_type = Option<String>, example = "1540")]
         fee: Option<Amount>,
         /// The reason why `fee` is empty.
-        #[schema(example = "the wallet's funds aren't free at the moment")]
-        fee_unknown_reason: Option<String>,
+        fee_unknown_reason: Option<Reason>,
         /// The transfer's max fee: that of the request, or the one that the server would choose now.
         #[schema(value_type = String, example = "4620")]
         max_fee: Amount,
@@ -610,7 +636,7 @@ views! {
     /// How far signing is.
     Signing {
         /// What the transfer waits for, if a user may want to know.
-        state_reason: Option<String>,
+        state_reason: Option<Reason>,
         /// The transfer's id.
         transaction: String,
         /// How far the transfer is.
@@ -691,8 +717,8 @@ views! {
         proposal: String,
         /// The rule that refuses the approval.
         code: String,
-        /// What is wrong, for humans to read.
-        reason: String,
+        /// Why the approval is refused.
+        reason: Reason,
     }
     /// All users and service accounts.
     Users {
@@ -749,23 +775,23 @@ views! {
         expires_at: String = row.expires_at.to_string(),
     }
     /// Something that only a human can resolve.
-    Alert from alerts::Alert as alert {
+    Alert {
         /// The background job that can't continue.
-        job: String = alert.job.clone(),
+        job: String,
         /// What waits: a transfer, a key, a network, or a service that several items wait for.
-        subject: String = alert.subject.clone(),
+        subject: String,
         /// The labels of the signers that the subject names, if they have any.
-        label: Option<String> = None,
-        /// What is wrong.
-        reason: String = alert.summary(&Default::default()),
+        label: Option<String>,
+        /// What is wrong. Its message omits the next step, which is in `action`.
+        reason: Reason,
         /// Since when something has been wrong.
-        since: String = alert.since.to_string(),
+        since: String,
         /// What a human should do.
-        action: String = alert.action(&Default::default()),
+        action: String,
         /// The role of the users who can do it.
-        role: String = alert.role.name().to_owned(),
+        role: String,
         /// How many items wait.
-        items: u64 = u64::try_from(alert.items).unwrap_or(u64::MAX),
+        items: u64,
     }
     /// Something that stops withdrawals now.
     Interruption {
@@ -776,7 +802,7 @@ views! {
         /// Whether it stops all withdrawals.
         everything: bool,
         /// Why.
-        reason: String,
+        reason: Reason,
     }
     /// What callers tried without success.
     Failures {

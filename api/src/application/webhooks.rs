@@ -3,11 +3,11 @@
 
 use serde::Deserialize;
 use strongroom_domain::{SignerId, governance::Role, labels::LabelTarget};
-use strongroom_webhooks::{Delivery, Message, OutboxError};
+use strongroom_webhooks::{Delivery, Message, OutboxError, alerts::Alert};
 use utoipa::IntoParams;
 
 use super::{
-    Application, Call, Failure, Operation, Paging,
+    Application, Call, Failure, Operation, Paging, ReasonPresenter,
     operation::{get, get_with_query},
     views,
 };
@@ -22,7 +22,7 @@ pub(super) fn operations() -> Vec<Operation> {
         get(
             "read-alerts",
             "/api/v1/alerts",
-            |application, _| async move { Ok(application.alerts()) },
+            |application, call| async move { Ok(application.alerts(&application.presenter(&call.caller).await)) },
         )
         .says("Returns everything that only a human can resolve, oldest first.", "")
         .roles(OPERATORS)
@@ -68,16 +68,21 @@ struct MessageFilter {
 
 impl Application {
     /// Returns all open alerts, oldest first.
-    pub fn alerts(&self) -> Vec<views::Alert> {
+    pub fn alerts(&self, presenter: &ReasonPresenter) -> Vec<views::Alert> {
         let alerts = self.0.parts.alerts.list().into_iter().map(|alert| {
             // A subject can name several signers, a signer with a key, or a signer as a witness.
             let words = alert.subject.split([' ', ',', '/']);
             let labels: Vec<_> =
                 words.filter_map(|word| self.signer_label(word.parse().ok()?)).collect();
             let label = (!labels.is_empty()).then(|| labels.join(", "));
-            views::Alert { label, ..alert.into() }
+            alert_view(presenter, alert, label)
         });
         alerts.collect()
+    }
+
+    /// Returns the number of open alerts.
+    pub fn alert_count(&self) -> usize {
+        self.0.parts.alerts.list().len()
     }
 
     pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {
@@ -145,5 +150,32 @@ impl From<OutboxError> for Failure {
     fn from(error: OutboxError) -> Self {
         tracing::error!(%error, "webhooks");
         Self::Unavailable("webhooks.db can't be used now: try again later".to_owned())
+    }
+}
+
+fn alert_view(
+    presenter: &ReasonPresenter,
+    mut alert: Alert,
+    label: Option<String>,
+) -> views::Alert {
+    let items = u64::try_from(alert.items).unwrap_or(u64::MAX);
+    // An alert from before a restart carries a text that was rendered with all labels. Drop that
+    // text unless the caller may read them.
+    if !presenter.may_read_labels(&alert.reason) {
+        alert = Alert::new(&alert.job, &alert.subject, alert.reason, alert.since, alert.role);
+    }
+    let (reason, action) = presenter.render(&alert.reason, |renderer| {
+        let view = views::Reason::new(renderer, &alert.reason);
+        (views::Reason { message: alert.summary(renderer), ..view }, alert.action(renderer))
+    });
+    views::Alert {
+        job: alert.job,
+        subject: alert.subject,
+        label,
+        reason,
+        since: alert.since.to_string(),
+        action,
+        role: alert.role.name().to_owned(),
+        items,
     }
 }

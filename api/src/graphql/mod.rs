@@ -119,7 +119,7 @@ fn error(failure: &Failure) -> Error {
 fn problem(document: &Value) -> Error {
     let detail = document.get("detail").and_then(Value::as_str);
     Error::new(detail.unwrap_or("the request failed")).extend_with(|_, extensions| {
-        for name in ["type", "status", "code", "transaction", "proposal"] {
+        for name in ["type", "status", "code", "reason", "transaction", "proposal"] {
             let value = document.get(name).cloned();
             if let Some(value) = value.and_then(|value| GraphqlValue::from_json(value).ok()) {
                 extensions.set(name, value);

@@ -12,7 +12,7 @@ use axum::{
 };
 use strongroom_domain::{ErrorCode, Refusal};
 
-use super::{Problem, Shared, operations};
+use super::{Problem, Shared, operations, problem::render_for_caller};
 use crate::{
     access::network_of,
     application::{Application, MAX_PSBT_BYTES},
@@ -60,8 +60,9 @@ pub async fn check(
     if matches!(caller.via, Credential::ServiceAccount { .. }) {
         body = signed_body(&shared, &parts, body).await.map_err(count_guess)?;
     }
-    parts.extensions.insert(caller);
-    Ok(next.run(Request::from_parts(parts, body)).await)
+    parts.extensions.insert(caller.clone());
+    let response = next.run(Request::from_parts(parts, body)).await;
+    Ok(render_for_caller(&shared.application, &caller, response).await)
 }
 
 /// Checks whether the caller of a GraphQL query may use the route that one of its fields calls.
@@ -75,7 +76,8 @@ pub async fn check_caller(
     let operation = operation_of(request.method(), &route)?;
     let authorization = application.authorization();
     authorization.require(&caller, operation)?;
-    Ok(next.run(request).await)
+    let response = next.run(request).await;
+    Ok(render_for_caller(&application, &caller, response).await)
 }
 
 /// A route without an operation is refused, because no permission is defined for it.

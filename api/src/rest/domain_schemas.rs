@@ -13,10 +13,19 @@ mod tests {
 
     use serde::{Serialize, de::DeserializeOwned};
     use serde_json::{Map, Value, json};
-    use strongroom_domain::{Token, approval_key, clients, governance, key, policy, proposal};
+    use strongroom_domain::{
+        Reason, Token, approval_key, clients, governance, key, policy, proposal, reasons,
+    };
 
-    static SCHEMAS: LazyLock<Map<String, Value>> =
-        LazyLock::new(|| serde_json::from_str(include_str!("domain_schemas.json")).unwrap());
+    static SCHEMAS: LazyLock<Map<String, Value>> = LazyLock::new(|| {
+        let mut schemas: Map<String, Value> =
+            serde_json::from_str(include_str!("domain_schemas.json")).unwrap();
+        // The API renders each reason as a `views::Reason`, but `domain`'s types have the stored form.
+        let stored_reason =
+            json!({ "type": "stored_reason", "example": reasons::amount_overflow() });
+        schemas.insert("Reason".to_owned(), stored_reason);
+        schemas
+    });
 
     fn resolve(schema: &Value) -> &Value {
         let Some(reference) = schema["$ref"].as_str() else { return schema };
@@ -53,6 +62,7 @@ mod tests {
             (Some("string"), Value::String(_)) => {
                 resolved["enum"].as_array().is_none_or(|choices| choices.contains(value))
             }
+            (Some("stored_reason"), _) => serde_json::from_value::<Reason>(value.clone()).is_ok(),
             (Some("integer"), _) => value.is_u64(),
             (Some("boolean"), Value::Bool(_)) | (Some("null"), Value::Null) => true,
             (Some(_), _) => false,

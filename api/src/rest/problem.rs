@@ -6,10 +6,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
-use strongroom_domain::{ErrorCode, Refusal};
+use strongroom_domain::{ErrorCode, Refusal, reason::ReasonRenderer};
 use utoipa::ToSchema;
 
-use crate::failure::Failure;
+use crate::{
+    application::{Application, views},
+    caller::Caller,
+    failure::Failure,
+};
 
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
@@ -30,6 +34,9 @@ pub struct ProblemDocument {
     /// The rule that forbids the request, if one does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
+    /// If the request was refused: the specific check that failed, with the values that it saw.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<views::Reason>,
     /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id-taken`: the
     /// transfer that has used the reference.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -40,6 +47,11 @@ pub struct ProblemDocument {
 }
 
 impl ProblemDocument {
+    fn with_reason(self, reason: views::Reason) -> Self {
+        Self { detail: reason.message.clone(), reason: Some(reason), ..self }
+    }
+
+    /// Describes a failure without labels or names, so any caller may read the result.
     pub fn from_failure(failure: &Failure) -> Self {
         use StatusCode as S;
         let new = |kind: &str, title, status: StatusCode| Self {
@@ -48,6 +60,7 @@ impl ProblemDocument {
             status: status.as_u16(),
             detail: failure.to_string(),
             code: None,
+            reason: None,
             transaction: None,
             proposal: None,
         };
@@ -55,11 +68,9 @@ impl ProblemDocument {
             code: Some(code.to_owned()),
             ..new(&format!("refused/{code}"), "Refused by a rule", status)
         };
-        let refused = |refusal: &Refusal| {
-            let is_forbidden =
-                matches!(refusal.code, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
-            let status = if is_forbidden { S::FORBIDDEN } else { S::UNPROCESSABLE_ENTITY };
-            Self { detail: refusal.reason.to_string(), ..with_code(refusal.code.id(), status) }
+        let refused = |Refusal { code, reason }: &Refusal| {
+            let reason = views::Reason::new(&ReasonRenderer::default(), reason);
+            with_code(code.id(), refusal_status(*code)).with_reason(reason)
         };
         match failure {
             Failure::Refused(refusal) => refused(refusal),
@@ -109,6 +120,26 @@ impl ProblemDocument {
     }
 }
 
+const fn refusal_status(code: ErrorCode) -> StatusCode {
+    let is_forbidden = matches!(code, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
+    if is_forbidden { StatusCode::FORBIDDEN } else { StatusCode::UNPROCESSABLE_ENTITY }
+}
+
+/// If the response is a refusal, renders it again with token decimals and the names that the caller
+/// may read. GraphQL errors and the console's error page are derived from the result.
+pub(super) async fn render_for_caller(
+    application: &Application,
+    caller: &Caller,
+    mut response: Response,
+) -> Response {
+    let Some(failure) = response.extensions_mut().remove::<Failure>() else { return response };
+    let Some(refusal) = failure.refusal() else { return response };
+    let reason = application.presenter(caller).await.view(&refusal.reason);
+    let document = ProblemDocument::from_failure(&failure).with_reason(reason);
+    response.headers_mut().remove(header::CONTENT_LENGTH);
+    response.map(|_| axum::Json(document).into_response().into_body())
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         if let Failure::Corrupt(reason) = &self.0 {
@@ -130,6 +161,8 @@ impl IntoResponse for Problem {
         if matches!(self.0, Failure::Unauthenticated) {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
+        // Handlers don't render refusals themselves: see `render_for_caller`.
+        response.extensions_mut().insert(self.0);
         response
     }
 }

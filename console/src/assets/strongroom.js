@@ -163,7 +163,7 @@ function bulkApproval() {
       const { key, signed } = sent.get(form);
       const { approved, quorums_reached: reached, left_out: leftOut } = await record("/api/v1/approvals/bulk", { proposals: proposals.split(","), ...signed }, key);
       for (const control of $$("#choice input, #bulk-approval button")) control.disabled = true;
-      const missing = leftOut.map(({ proposal, reason }) => ` Request ${proposal} is left out: ${reason}.`).join("");
+      const missing = leftOut.map(({ proposal, reason }) => ` Request ${proposal} is left out: ${reason.message}.`).join("");
       const back = Object.assign(document.createElement("a"), { href: "/approvals", textContent: "Back to the list" });
       say(`You approved ${approved.length}. The quorum is reached for ${reached.length}.${missing} `, missing ? "bad" : "good").append(back);
     });

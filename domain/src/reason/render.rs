@@ -39,6 +39,12 @@ impl<'a> ReasonRenderer<'a> {
         Self { tokens: Some(tokens), ..self }
     }
 
+    /// Uses only these labels, such as those that a caller is authorized to read.
+    #[must_use]
+    pub const fn with_labels(self, labels: &'a Labels) -> Self {
+        Self { labels: Some(labels), ..self }
+    }
+
     /// Adds users' names, which are personal data and therefore not in the log.
     #[must_use]
     pub const fn with_user_names(self, names: &'a BTreeMap<UserId, Label>) -> Self {

@@ -72,13 +72,17 @@ pub(super) fn write(projection: &Projection, rows: &[Row], tokens: &Tokens) -> S
     lines.join("\r\n") + "\r\n"
 }
 
-/// Writes a time as spreadsheets read it, or an amount in whole units. `None` for all other cells.
+/// Writes a time as spreadsheets read it, an amount in whole units, or a reason as its message.
+/// `None` for all other cells.
 fn for_humans(
     projection: &Projection,
     column: &Column,
     row: &Row,
     tokens: &Tokens,
 ) -> Option<String> {
+    if matches!(column.kind, Kind::Reason) {
+        return Some(row.get(column.name).get("message")?.as_str()?.to_owned());
+    }
     if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
         let words = sums.into_iter().map(|(asset, amount)| {
             format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))

@@ -28,6 +28,7 @@ use strongroom_domain::{
     deposit::HeldOutcome,
     proposal::{Subject, Votes},
     proposal_context,
+    reason::ReasonRenderer,
     screening::{ScreeningCheck, ScreeningSubject},
     subjects::Purpose,
 };
@@ -157,7 +158,9 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
             approval_message::approval(state, &context, votes, Vote::Approve, officer.user)
         };
         let signed_by = votes.approvals.keys().map(|signer| user(&signer.to_string(), &me));
-        let mut hindrance = hindrance.map(|refusal| format!("You can’t sign: {}.", refusal.reason));
+        let renderer = ReasonRenderer::new(state);
+        let mut hindrance = hindrance
+            .map(|refusal| format!("You can’t sign: {}.", renderer.message(&refusal.reason)));
         if hindrance.is_some() && votes.approvals.contains_key(&officer.user) {
             hindrance = Some("You have signed.".to_owned());
         }

@@ -20,7 +20,8 @@ const READERS: [&str; 7] = [
 ];
 
 /// Keys that these files read from JSON other than rows, and that the OpenAPI document doesn't name.
-const OTHER_KEYS: [(&str, &str); 4] = [
+const OTHER_KEYS: [(&str, &str); 5] = [
+    ("security.rs", "note"),
     ("approvals.rs", "transfer"),
     ("freezes.rs", "freezes"),
     ("operation.rs", "description"),
@@ -28,9 +29,10 @@ const OTHER_KEYS: [(&str, &str); 4] = [
 ];
 
 /// Calls with a column as their first argument, and the console's cell formatters, which take it after the row.
-const ACCESSORS: [&str; 2] = [
+const ACCESSORS: [&str; 3] = [
     r#"\.(?:get|read|rows|set|text|texts)(?:::<[^(]*>)?\(\s*"(\w+)""#,
     r#"\.(?:ago|time|exact_time|list_amount|full_amount|current_value)\([^()"]*"(\w+)""#,
+    r#"cells::reason\([^()"]*"(\w+)""#,
 ];
 
 /// Adds the property names of all schemas in `value`. They include every column, and the fields inside JSON columns.

@@ -54,5 +54,6 @@ def wait_for(path, field, is_done):
         if is_done(row):
             return row
         if row.get("state") in UNPAID or time.monotonic() > deadline:
-            sys.exit(f"{path} doesn't get further: {row.get('state_reason') or row}")
+            reason = row.get("reason") or row.get("state_reason")
+            sys.exit(f"{path} doesn't get further: {reason['message'] if reason else row}")
         time.sleep(0.1)

@@ -216,7 +216,8 @@ async fn a_message_waits_while_the_mail_server_lacks_tls() {
     let proposal = request_payment(&home, &server, "first").await;
     let alert = mail_alert(&home, &server).await;
     assert_eq!(alert["subject"], "mail-server");
-    assert!(alert["reason"].as_str().unwrap().contains("STARTTLS"), "{alert}");
+    assert_eq!(alert["reason"]["code"], "mail_undeliverable");
+    assert!(alert["reason"]["message"].as_str().unwrap().contains("STARTTLS"), "{alert}");
     server.stop().await;
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&mail.config).await;

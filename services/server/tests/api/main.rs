@@ -26,6 +26,7 @@ mod pages;
 mod policy_cli;
 mod problems;
 mod proofs;
+mod reasons;
 mod rescan;
 mod roles;
 mod security;

@@ -86,7 +86,9 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
     body["max_fee"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
     assert_eq!(&preview.body["max_fee"], allowed, "{preview:?}");
-    assert!(preview.body["fee"].is_null() && preview.body["fee_unknown_reason"].is_string());
+    assert!(
+        preview.body["fee"].is_null() && preview.body["fee_unknown_reason"]["code"].is_string()
+    );
     let requested = server.post(&ian, "/transactions", "t", &body).await;
     let story = server.get(&ian, &format!("/transactions/{}", requested.text("transaction"))).await;
     assert_eq!(&story.body["transaction"]["max_fee"], allowed);

@@ -22,7 +22,7 @@ async fn the_first_line_says_whether_withdrawals_work() {
     let ian = home.token("ian");
     // No signer runs, so no witness cosigns the log, and the wallet can't pay.
     let stops = server.get(&eve, "/interruptions").await.body;
-    assert!(stops[0]["reason"].as_str().unwrap().contains("too few witnesses"), "{stops}");
+    assert_eq!(stops[0]["reason"]["code"], "interrupted_by_missing_witnesses", "{stops}");
     // What stops all withdrawals comes first, and then what stops only some.
     let everything: Vec<_> = stops
         .as_array()

@@ -80,7 +80,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     console(&strongroom, &institution.auditor, &asks).complains(&["code role-missing"]);
     let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
     unreachable.complains(&["http://127.0.0.1:9", "refused"]);
-    refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", &ids[0]]);
+    refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", "signer-1"]);
     refused(&strongroom, &["key", "refresh", "not-a-key"], &["not-a-key"]);
     let stranger = uuid::Uuid::now_v7().to_string();
     refused(&strongroom, &["key", "add", &key.id, "--signer", &stranger], &["code ", &stranger]);
@@ -111,7 +111,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     let why = ["signer", "quarantine", &ids[0], "--reason", "a drill"];
     refused(&strongroom, &why, &["code role-missing"]);
     assert!(console(&strongroom, &institution.officer, &why).went_well);
-    refused(&strongroom, &["key", "refresh", &key.id], &["signer-quarantined", &ids[0]]);
+    refused(&strongroom, &["key", "refresh", &key.id], &["signer-quarantined", "signer-1"]);
     agreed(&strongroom, &["signer", "release", &ids[0]]);
     refused(&strongroom, &["signer", "release", &ids[0]], &["code "]);
     refused(&strongroom, &["signer", "retire", &ids[0]], &["code ", &key.id]);

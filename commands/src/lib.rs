@@ -49,6 +49,7 @@ mod lookup;
 pub mod overdrafts;
 pub mod prices;
 pub mod proof;
+pub mod reasons;
 pub mod reconciliation;
 pub mod reserves;
 pub mod screenings;
@@ -62,6 +63,10 @@ pub use strongroom_worker as worker;
 
 use strongroom_domain::{RecordedEntry, UnreadableEntry};
 use strongroom_store::Record;
+
+/// The error of an adapter that the server provides, such as a key store or a price feed. Jobs only
+/// retry and report it, as a reason's diagnostic.
+pub type PortError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Reads the command of an entry and its events.
 pub fn recorded(record: &Record) -> Result<RecordedEntry, UnreadableEntry> {

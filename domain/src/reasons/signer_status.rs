@@ -1,6 +1,6 @@
 //! Refusals about a signer's build reports, offline signing sessions and quarantine.
 
-use crate::{policy::TimeSpan, Timestamp};
+use crate::{Timestamp, policy::TimeSpan};
 
 crate::define_reasons! {
     build_report_clock_skew(reported_at: Timestamp, log_time: Timestamp, max_skew: TimeSpan) =

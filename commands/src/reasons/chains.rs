@@ -1,0 +1,61 @@
+//! Reasons about nodes, the deposit scan and reconciliation.
+
+use strongroom_domain::{Asset, Network, Reason, WalletId, policy::Label, reason::AssetAmount};
+
+strongroom_domain::define_reasons! {
+    node_not_configured(network: Network) =
+        "no node is configured for {network}",
+        next "Add one under [[nodes]] in the server's configuration";
+    blocks_skipped(count: usize, lowest: u64, tip: u64) =
+        "the node is at block {tip}, but earlier blocks haven't been scanned ({count} in total, \
+         starting at block {lowest})",
+        next "Connect a node that has them, and have a security officer resolve the network's \
+         open discrepancies. Deposits in these blocks aren't credited until then";
+    chain_changed_during_scan() =
+        "the chain changed during the scan";
+    node_on_wrong_chain(network: Network) =
+        "the node configured for {network} can't be used",
+        next "Fix the node, or its `url` under [[nodes]]";
+    node_behind(network: Network, height: u64) =
+        "the {network} node is behind: it lacks block {height}, which was seen earlier";
+    node_lacks_block(network: Network, height: u64) =
+        "the {network} node lacks block {height}";
+    awaiting_block(height: u64) =
+        "waiting for block {height}";
+    awaiting_reconciliation() =
+        "waiting for the next reconciliation";
+    awaiting_utxo_lookup() =
+        "waiting for the next reconciliation, which checks only known UTXOs, because the node \
+         can't scan the wallets' addresses for others";
+    token_balances_unreadable(assets: Vec<Asset>, cause: Reason) =
+        "{cause}; some balances of {assets} count as 0, because the token contract doesn't return \
+         them";
+    reconciliation_restarted() =
+        "reconciliation is restarting, because an old block was scanned while it ran";
+    reconciliation_unfinished(cause: Reason) =
+        "{cause}",
+        next "If this persists, find out why the network's wallets aren't being reconciled \
+         (docs/operate/reconciliation.md)";
+    balance_discrepancy_open(wallet: WalletId, asset: Asset) =
+        "the on-chain {asset} balance of wallet {wallet} differs from the ledger",
+        next "Find the cause, then resolve the discrepancy or propose to credit it";
+    counter_discrepancy_open(counter: &Label) =
+        "the read model's counter {counter} differs from the log",
+        next "Find the cause, then resolve the discrepancy";
+    awaiting_deposit_scan() =
+        "waiting for the deposit scan to reach the chain tip";
+    balance_scan_running(percent: u8) =
+        "the node's balance scan is {percent}% complete";
+    node_busy_scanning(percent: u8) =
+        "the node is busy with another scan, which is {percent}% complete";
+    read_model_unresponsive() =
+        "the read model didn't respond in time";
+    read_model_count_overtaken() =
+        "the log is growing too fast to compare it with the read model at the same entry";
+    outbound_liquidity_low(total: AssetAmount, can_send: AssetAmount) =
+        "the Lightning node holds {total}, but can send only {can_send}",
+        next "Open a channel, or refill the node";
+    inbound_liquidity_exhausted() =
+        "the Lightning node has no inbound liquidity",
+        next "Open a channel, or refill the node";
+}

@@ -1,0 +1,57 @@
+//! Why the log has no witnessed checkpoint. "It" is the witness that the enclosing reason names.
+
+use strongroom_domain::Reason;
+
+strongroom_domain::define_reasons! {
+    checkpoint_note_invalid() =
+        "the checkpoint is invalid";
+    cosignature_invalid() =
+        "its cosignature is invalid";
+    witness_not_in_governance() =
+        "it isn't a witness in the governance configuration";
+    cosignature_lacks_timestamp() =
+        "its cosignature has no timestamp";
+    cosignature_key_mismatch() =
+        "its response has no signature by its key in the governance configuration";
+    awaiting_cosignatures(count: usize, needed: usize) =
+        "the checkpoint has only {count} of {needed} cosignatures";
+    cosignatures_missing(count: usize, needed: usize, witnesses: Vec<Reason>) =
+        "the checkpoint has only {count} of {needed} cosignatures ({witnesses})";
+    witness_not_cosigning(witness: &str, cause: &Reason) =
+        "witness {witness}: {cause}";
+    entry_not_witnessed(position: u64, cause: Reason) =
+        "log entry {position} isn't witnessed yet: {cause}";
+    checkpoint_round_running() =
+        "waiting for witnesses to cosign";
+    position_past_log_end(end: u64) =
+        "the log ends at entry {end}";
+    checkpoint_write_failed() =
+        "the checkpoint can't be written";
+    checkpoints_stalled(cause: Reason) =
+        "no new checkpoint can be published: {cause}",
+        next "Restore the missing signers, witnesses or disk space (docs/operate/problems.md)";
+    log_copies_differ(cause: Reason) =
+        "{cause}",
+        next "Find out which copy of the log is correct (docs/operate/recovery.md)";
+    log_keys_just_changed() =
+        "the log's keys have just changed";
+    checkpoint_signing_failed() =
+        "the server can't sign the checkpoint";
+    own_checkpoint_invalid(cause: Reason) =
+        "the server can't verify what it just signed: {cause}";
+    witness_address_missing() =
+        "it has no address in the server's configuration";
+    checkpoint_superseded() =
+        "a newer checkpoint superseded this one";
+    witness_size_conflict(size: u64) =
+        "it reports that it last cosigned a checkpoint of size {size}";
+    witness_unavailable() =
+        "it is unavailable";
+    witness_refused() =
+        "it refused to cosign";
+    witness_saw_fork() =
+        "it has seen a different history of the log";
+    witness_ahead_of_log(cosigned: u64, end: u64) =
+        "it has cosigned {cosigned} entries, but this log ends at entry {end}, so this log is an \
+         older copy";
+}

@@ -1,0 +1,101 @@
+//! Why a sweep, rebalance, rotation transfer or allowance waits.
+
+use strongroom_domain::{AccountId, Address, Asset, Reason, WalletId, reason::AssetAmount};
+
+strongroom_domain::define_reasons! {
+    awaiting_revocation() =
+        "waiting for the allowance's revocation to confirm";
+    awaiting_call_signature() =
+        "waiting for the contract call to be signed";
+    awaiting_grant_signature() =
+        "waiting for the allowance's grant to be signed";
+    revocation_failed() =
+        "the revocation failed, so the contract may still have its allowance",
+        next "Find out why. The server retries automatically";
+    allowance_change_refused(cause: Reason) =
+        "the call's allowance can't be granted or revoked: {cause}",
+        next "Fix the cause, which may need a proposal";
+    allowance_fees_unaffordable(
+        fee: AssetAmount,
+        max_fee: AssetAmount,
+        budget: AssetAmount,
+        account_balance: AssetAmount,
+        wallet_balance: AssetAmount,
+    ) =
+        "the grant and the revocation can cost {fee} each, but the gas station allows {max_fee} \
+         per transfer, its budget has {budget} left, its account has {account_balance}, and the \
+         wallet has {wallet_balance}, which must also cover the call's max fee";
+    token_transfer_rejected(asset: Asset, address: &str) =
+        "{asset} can't leave address {address}";
+    internal_transfer_refused(cause: Reason) =
+        "an internal transfer was refused: {cause}",
+        next "Fix the cause, which may need a proposal";
+    awaiting_internal_transfers() =
+        "waiting for pending internal transfers to finish";
+    awaiting_approved_withdrawals() =
+        "waiting for approved withdrawals to reserve their funds";
+    remainder_not_worth_fee() =
+        "the remaining funds are too small to move, because a transfer must deliver 20 times its \
+         fee";
+    awaiting_blocked_tokens() =
+        "waiting for a token contract to accept transfers out of the wallet";
+    sweeps_need_gas_station(cause: &Reason) =
+        "deposits aren't being swept: {cause}",
+        next "Propose a policy with a gas station for the network: an account and its limits";
+    rotation_budget_low(left: AssetAmount, total: AssetAmount) =
+        "only {left} is left of the rotation's fee budget of {total}",
+        next "Propose the rotation again with a higher `fee_total`";
+    rotation_max_fee_too_low(max_fee: AssetAmount) =
+        "a rotation transfer currently costs more than the approved max fee of {max_fee}",
+        next "Wait for lower fees, or propose the rotation again with a higher `max_fee`";
+    daily_fee_budget_low(left: AssetAmount, total: AssetAmount) =
+        "only {left} is left of the daily fee budget of {total}",
+        next "Wait for the next day (UTC), or propose a policy with a higher `per-day`";
+    gas_station_max_fee_too_low(max_fee: AssetAmount) =
+        "an internal transfer currently costs more than the gas station's max fee of {max_fee}",
+        next "Wait for lower fees, or propose a policy that raises it";
+    omnibus_address_lacks_gas(address: &str, fee: AssetAmount) =
+        "omnibus address {address} lacks the {fee} of gas needed to move its tokens",
+        next "Send that amount to the address, or close the tokens in the policy";
+    deposit_address_lacks_gas(address: &str, fee: AssetAmount) =
+        "deposit address {address} lacks the {fee} of gas needed to sweep its tokens",
+        next "Wait for lower fees or for the gas top-up that follows the client's next deposit, \
+         or close the tokens in the policy";
+    gas_account_low(account: AccountId, available: AssetAmount, budget: AssetAmount) =
+        "gas station account {account} has {available}, less than the daily fee budget of \
+         {budget}",
+        next "Top it up before sweeps stall";
+    gas_address_low(address: &Address, available: AssetAmount, budget: AssetAmount) =
+        "omnibus address {address} has {available}, less than the daily fee budget of {budget}",
+        next "Top it up before sweeps stall";
+    rotated_key_quarantined() =
+        "the rotated wallet's key is quarantined",
+        next "Ask the quorum to release the key";
+    rotation_left_dust(amount: AssetAmount) =
+        "{amount} remains in the wallet, because a rotation transfer would not deliver 20 times \
+         its fee",
+        next "Use a withdrawal to move what is at the wallet's omnibus address";
+    awaiting_outgoing_transfers() =
+        "waiting for the wallet's outgoing transfers to finish";
+    wallet_address_underivable() =
+        "an address can't be derived from the wallet's key";
+    token_transfers_would_fail(count: usize, cause: &Reason) =
+        "internal token transfers would fail ({count} in total); for example, {cause}",
+        next "Contact the token's issuer, who may have paused the token or frozen the address. \
+         Other deposits are still swept";
+    multiple_wallet_problems(cause: Reason, other: Reason) =
+        "{cause}; also, {other}";
+    max_balance_ineffective(cause: Reason) =
+        "the wallet's max balance has no effect: {cause}",
+        next "Propose a policy that names a colder wallet and a gas station";
+    wallet_still_low(wallet: WalletId, asset: Asset) =
+        "wallet {wallet} is still low on {asset}, although a refill was requested",
+        next "Approve a refill, or propose a policy in which the wallet keeps more";
+    awaiting_rebalance() =
+        "waiting for a rebalance to the colder wallet to finish";
+    excess_in_token_utxos() =
+        "the funds above the max balance can't be moved, because their UTXOs also hold tokens";
+    refill_source_empty(wallet: WalletId, asset: Asset, colder: WalletId) =
+        "wallet {wallet} is low on {asset}, and wallet {colder} has none to refill it with",
+        next "Fund the wallets, or propose a policy with different max balances";
+}

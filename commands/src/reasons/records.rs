@@ -1,0 +1,69 @@
+//! Reasons about log entries, proposals, prices, screening and proofs of reserves.
+
+use std::time::Duration;
+use strongroom_domain::{
+    Asset, ClientId, Network, Reason, Timestamp, WalletId, reason::AssetAmount,
+};
+
+strongroom_domain::define_reasons! {
+    idempotency_record_invalid() =
+        "the idempotency key or its response can't be stored";
+    entry_too_large(bytes: usize, limit: usize) =
+        "the command's log entry would take {bytes} bytes, but the limit is {limit}";
+    entry_round_trip_failed() =
+        "the command's log entry would not decode to the same command and events",
+        next "Check the request's values";
+    awaiting_proposal_entry() =
+        "waiting for the proposal's log entry to be written";
+    awaiting_votes_or_deadline() =
+        "waiting for votes, or for the proposal's deadline";
+    client_owes_overdraft(client: ClientId, overdraft: AssetAmount) =
+        "client {client} spent deposits that a reorg reverted, and owes {overdraft}",
+        next "Ask the client to cover the overdraft. Withdrawals from the account are blocked \
+         until a deposit does";
+    price_refused(asset: Asset, quoted_at: Timestamp, cause: &Reason) =
+        "the price of {asset} quoted at {quoted_at} was refused: {cause}";
+    awaiting_prices() =
+        "waiting for newer prices";
+    prices_refused(prices: Vec<Reason>) =
+        "{prices}",
+        next "Fix the price source";
+    sanctions_list_aging(age: Duration) =
+        "a sanctions list hasn't been refreshed for {age}",
+        next "Find out why the compliance server isn't refreshing it. Withdrawals will stop when \
+         it reaches the policy's maximum age";
+    client_reviews_due(clients: usize, period: Duration) =
+        "client reviews due within {period}: {clients}",
+        next "Review the clients, and have the compliance quorum approve the results. An overdue \
+         client's transfers are refused";
+    awaiting_observers(cause: Reason) =
+        "{cause}",
+        next "If this persists, contact the observers' operators, or check the chain yourself and \
+         propose `confirm-on-chain`";
+    compliance_decision_needed(cause: Reason) =
+        "{cause}",
+        next "Review the case in the compliance console";
+    next_reserves_epoch_due(due: Timestamp) =
+        "the next proof of reserves is due at {due}";
+    reserves_awaiting_observers(wallets: usize) =
+        "waiting for observers to attest wallet balances ({wallets} remaining)",
+        next "If this persists, contact the observers' operators, or seal the epoch without these \
+         wallets";
+    reserves_ready_to_seal() =
+        "every wallet's key has signed the proof of reserves",
+        next "Seal or abort the epoch";
+    reserves_need_reconciliation() =
+        "on-chain balances are unknown, because reconciliation is off",
+        next "Set `reconciliation` in the server's configuration";
+    reserves_need_node(network: Network) =
+        "no node is configured for {network}",
+        next "Configure one, or have a security officer seal the epoch without the network's \
+         wallets";
+    reserves_awaiting_reconciliation(networks: Vec<Network>) =
+        "waiting for the wallets on {networks} to be reconciled";
+    reserves_awaiting_signatures(wallets: usize, cause: Reason) =
+        "the proof of reserves lacks wallet signatures ({wallets} remaining): {cause}",
+        next "Restore the wallets' signers, or seal the epoch without these wallets";
+    wallet_cannot_sign(wallet: WalletId, cause: Reason) =
+        "wallet {wallet} can't sign: {cause}";
+}

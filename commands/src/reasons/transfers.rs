@@ -1,0 +1,139 @@
+//! Why a transfer waits, is stuck, or can't be planned.
+
+use strongroom_domain::{
+    BlockHash, Network, Reason, Timestamp, TransferId, Txid, reason::AssetAmount,
+};
+
+strongroom_domain::define_reasons! {
+    transfer_frozen(cause: Reason) =
+        "{cause}",
+        next "Propose to lift the freeze";
+    transfer_key_unusable(cause: &Reason) =
+        "{cause}",
+        next "Propose to release the key, or to rotate the wallet";
+    awaiting_time_lock(ends_at: Timestamp) =
+        "waiting for the time lock to end at {ends_at}";
+    node_tip_unknown(network: Network) =
+        "the {network} node hasn't responded yet, or is behind";
+    confirmation_reverted(block: &BlockHash, height: u64, cause: Reason) =
+        "a reorg reverted the transfer, which was in block {block} at height {height}; {cause}",
+        next "Notify the recipient. If the transfer doesn't confirm again, propose to cancel it";
+    awaiting_batch() =
+        "waiting for other withdrawals to batch with";
+    batch_plan_without_utxos() =
+        "the batch's plan spends no UTXOs, which is a bug";
+    fee_unknown_request_refused() =
+        "the transfer would be refused";
+    fee_depends_on_route() =
+        "the fee depends on the route, which the Lightning node finds only when it pays";
+    fee_needs_allowance() =
+        "the call can't be simulated until it is approved and has its allowance";
+    fee_unknown_funds_reserved() =
+        "the wallet's funds aren't available at the moment";
+    fee_estimate_unavailable() =
+        "the network's node or the wallet's key is unavailable";
+    requested_call_would_fail(cause: Reason) =
+        "the contract call would fail: {cause}",
+        next "Check its arguments and amount";
+    requested_withdrawal_would_fail(cause: Reason) =
+        "the withdrawal would fail: {cause}",
+        next "Ask the recipient to accept it, or change the destination or amount";
+    requested_max_fee_too_low(cause: Reason) =
+        "{cause}",
+        next "Set a higher max fee if the policy allows it, or wait for lower fees";
+    requested_withdrawal_too_large(cause: Reason) =
+        "{cause}",
+        next "Split it into several smaller withdrawals";
+    requested_withdrawal_impossible(cause: Reason) =
+        "the wallet can't make this withdrawal now: {cause}";
+    too_few_admitted_builds(needed: usize, admitted: usize) =
+        "{needed} of the key's participants must sign, but only {admitted} run an admitted build",
+        next "Install an admitted build, or propose to admit this one (docs/operate/builds.md)";
+    transfer_too_large(cause: Reason) =
+        "{cause}",
+        next "Cancel it and request several smaller withdrawals, or add the network under \
+         `gas-station` in the policy so that small UTXOs are consolidated";
+    allowance_would_fail(cause: Reason) =
+        "the token would reject the allowance: {cause}",
+        next "Contact the token's issuer, who may have paused it. The server retries \
+         automatically";
+    call_would_fail(cause: Reason) =
+        "the contract call would fail: {cause}",
+        next "Cancel the call, or fix the cause. The server retries automatically";
+    withdrawal_would_fail(cause: Reason) =
+        "the withdrawal would fail: {cause}",
+        next "Ask the recipient to accept it, or cancel the withdrawal";
+    withdrawal_max_fee_too_low(cause: Reason) =
+        "{cause}",
+        next "Propose a higher max fee, or cancel the withdrawal";
+    gas_funding_blocked(cause: Reason) =
+        "{cause}",
+        next "Wait for lower fees, or send the native asset to the wallet's omnibus address";
+    internal_transfer_would_fail(cause: Reason) =
+        "the internal transfer would fail: {cause}",
+        next "Find out why. The server retries automatically";
+    token_sweep_blocked(cause: Reason) =
+        "{cause}",
+        next "Wait for lower fees, or close the token in the policy";
+    awaiting_inclusion() =
+        "waiting for a block to include the transaction";
+    awaiting_lightning_node() =
+        "waiting for the Lightning node";
+    lightning_intervention_needed(advice: &str) =
+        "the Lightning node needs manual intervention",
+        next "Follow the Lightning gate's advice: {advice}";
+    stuck_approvals_consumed() =
+        "the transaction is stuck, and its fee can't be bumped because its approvals are used up";
+    replacement_lacks_signers() =
+        "too few signers are reachable to sign a replacement transaction";
+    stuck_replacement_would_fail(cause: Reason) =
+        "the transaction is stuck, and its replacement would fail: {cause}",
+        next "Fix the cause, or propose to cancel the transfer";
+    stuck_not_replaceable(cause: Reason) =
+        "the transaction is stuck: {cause}",
+        next "Wait for lower fees, or propose to cancel the transfer";
+    stuck_at_cancellation_fee_limit(cause: Reason) =
+        "the transaction is stuck: {cause}",
+        next "Propose a policy with a higher cancellation fee for this network";
+    stuck_at_max_fee(cause: Reason) =
+        "the transaction is stuck: {cause}",
+        next "Propose a higher max fee, or propose to cancel the transfer";
+    stuck_at_fixed_max_fee(cause: Reason) =
+        "the transaction is stuck: {cause}",
+        next "Propose to cancel the transfer, unless it can wait for lower fees";
+    awaiting_transaction_expiry(expires_at: Timestamp) =
+        "waiting for an earlier transaction to expire at {expires_at}";
+    expired_attempt_on_chain(attempt: u32, txid: &Txid) =
+        "attempt {attempt} is on chain as transaction {txid}",
+        next "If this persists, look up the transaction, because the log doesn't record it as \
+         signed";
+    lightning_undeliverable() =
+        "the Lightning node can't deliver the transfer",
+        next "Open a channel, or wait. If it stays undeliverable, the transfer ends \
+         automatically";
+    stuck_rejected_by_node(rejection: &str) =
+        "the transaction is stuck, because the node rejects it ({rejection})",
+        next "Find out why, or propose to cancel the transfer. If another transaction spent its \
+         UTXOs, include that transaction's ID";
+    foreign_transaction_confirmed() =
+        "the transfer can no longer confirm, because a conflicting transaction created outside \
+         Strongroom did",
+        next "Find out who else has the wallet's key. Look up that transaction on your own node, \
+         and propose to cancel the transfer with its ID";
+    awaiting_confirmations(confirmed_height: u64) =
+        "the transaction is in a block, and will be confirmed at height {confirmed_height}";
+    awaiting_cpfp_child() =
+        "the transaction is confirmed, but its CPFP child isn't yet";
+    cpfp_child_rejected() =
+        "the node rejects the CPFP child";
+    awaiting_earlier_revocation(call: TransferId) =
+        "waiting for the allowance of call {call} to be revoked";
+    awaiting_allowance(grant: TransferId) =
+        "waiting for transfer {grant} to grant the call's allowance";
+    awaiting_earlier_call(call: TransferId) =
+        "waiting for the wallet's previous call, transfer {call}, to be included in a block";
+    call_took_unapproved_tokens(taken: Vec<AssetAmount>, approved: Vec<AssetAmount>) =
+        "the tokens that the call took ({taken}) differ from those approved ({approved})",
+        next "Freeze the contract, and investigate. After more blocks, the call is booked as \
+         approved, and reconciliation records the discrepancy";
+}

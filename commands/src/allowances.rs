@@ -4,13 +4,14 @@
 use crate::{
     Bus, ChainNodes, CommandError,
     lookup::active_wallet,
+    reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Command, ErrorCode, InternalTransferLimits, Network, Refusal, State, Stream, Timestamp,
-    TransferId,
+    Amount, Command, ErrorCode, InternalTransferLimits, Network, Reason, Refusal, State, Stream,
+    Timestamp, TransferId,
     account::ActiveAccount,
     allowance_transfer,
     governance::Role,
@@ -30,7 +31,7 @@ pub struct Allowances {
 
 enum AllowanceStep {
     Done,
-    Wait(&'static str),
+    Wait(Reason),
     Revoke(Network),
 }
 
@@ -67,11 +68,8 @@ impl Job for Allowances {
                 Ok(Next::Wait(StateReason::new(reason).until(after(now, RETRY_DELAY))))
             }
             AllowanceStep::Revoke(_) if now < *not_before => {
-                let wait = StateReason::new(
-                    "the contract may keep its allowance, because the revocation has failed",
-                );
-                let action = "find out why: the server tries again by itself";
-                Ok(Next::Wait(wait.until(*not_before).alert_with(Role::Officer, action)))
+                let wait = StateReason::new(reasons::revocation_failed());
+                Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer)))
             }
             AllowanceStep::Revoke(network) => {
                 let next =
@@ -90,11 +88,11 @@ fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> 
     let Some(allowance) = allowance else { return Ok(AllowanceStep::Done) };
     let grant = state.transfers.get(&allowance.grant);
     Ok(if allowance.revocation.is_some() {
-        AllowanceStep::Wait("the revocation")
+        AllowanceStep::Wait(reasons::awaiting_revocation())
     } else if state.transfers.get(&call).is_some_and(Transfer::awaits_signature) {
-        AllowanceStep::Wait("the call")
+        AllowanceStep::Wait(reasons::awaiting_call_signature())
     } else if grant.is_some_and(Transfer::awaits_signature) {
-        AllowanceStep::Wait("the grant")
+        AllowanceStep::Wait(reasons::awaiting_grant_signature())
     } else {
         AllowanceStep::Revoke(active_wallet(state, allowance.wallet)?.network)
     })
@@ -120,9 +118,8 @@ pub(crate) async fn request_internal_transfer(
         },
         Err(refusal) => refusal,
     };
-    let wait = StateReason::new(format!("the call's allowance can't be changed: {refusal}"));
-    let action = "remove the cause, or propose to the quorum what removes it";
-    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert_with(Role::Initiator, action)))
+    let wait = StateReason::new(reasons::allowance_change_refused(refusal.reason));
+    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert(Role::Initiator)))
 }
 
 /// Returns the next move, with a max fee that the budget, the account and the wallet can all afford.
@@ -151,15 +148,13 @@ fn affordable_transfer(
     if intent.max_fee >= fee {
         return Ok(requested);
     }
-    let in_units = |amount| state.tokens().display_amount(amount, intent.asset);
-    let reason = format!(
-        "granting and revoking can cost {} each. The gas station allows {} for each and {} in all, its account has {}, \
-         and the wallet has {}, also for the call's own max fee",
-        in_units(fee),
-        in_units(limits.max_fee),
-        in_units(in_budget),
-        in_units(in_account),
-        in_units(in_wallet),
+    let native = |amount| intent.asset.amount(amount);
+    let reason = reasons::allowance_fees_unaffordable(
+        native(fee),
+        native(limits.max_fee),
+        native(in_budget),
+        native(in_account),
+        native(in_wallet),
     );
     Err(Refusal::new(ErrorCode::Budget, reason))
 }

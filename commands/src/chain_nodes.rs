@@ -1,7 +1,7 @@
 //! The configured chain nodes, and the last known tip and fees of each network. A tip also says whether the log has the
 //! deposits of all blocks up to it. Before that, the chain can't be compared with the log.
 
-use crate::worker::StepError;
+use crate::{reasons, worker::StepError};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -175,7 +175,7 @@ impl ChainNodes {
 /// The error if a network has no node. The worker sets the item aside, because only a restart with another
 /// configuration helps.
 pub(crate) fn no_node(network: Network) -> StepError {
-    StepError::Failed(format!("no node of {network} is configured").into())
+    StepError::Failed(reasons::node_not_configured(network))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! ends. A reminder is not an event, because nothing follows from it.
 
 use crate::{
-    Bus,
+    Bus, reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{
@@ -118,7 +118,7 @@ impl Job for Deadlines {
             memory.opened_at = self.opened_at(*id).await?;
         }
         let Some(opened_at) = memory.opened_at else {
-            return Ok(Next::Wait(StateReason::new("its entry is being written").until(now)));
+            return Ok(Next::Wait(StateReason::new(reasons::awaiting_proposal_entry()).until(now)));
         };
         let last_reminded = memory.reminded.unwrap_or(self.started);
         let period = self.bus.read(|state| period(state, *id, opened_at));
@@ -132,7 +132,7 @@ impl Job for Deadlines {
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();
         Ok(Next::Wait(StateReason {
             until: next,
-            ..StateReason::new("its votes, or the end of its time")
+            ..StateReason::new(reasons::awaiting_votes_or_deadline())
         }))
     }
 }

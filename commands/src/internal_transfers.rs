@@ -11,6 +11,7 @@
 use crate::{
     Bus, ChainNodes, CommandError,
     lookup::{self, active_wallet},
+    reasons,
     transfer::estimate,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
@@ -20,7 +21,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
-    InternalTransferLimits, Network, Refusal, State, Stream, Timestamp, Tokens, TransferId,
+    InternalTransferLimits, Network, Reason, Refusal, State, Stream, Timestamp, Tokens, TransferId,
     WalletId,
     governance::Role,
     key::ActiveKey,
@@ -129,19 +130,17 @@ impl InternalTransfers {
             let address = self
                 .bus
                 .read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
-            let reason = format!("{asset} from {address}: {reason}");
+            let reason = reasons::token_transfer_rejected(asset, &address).with_diagnostic(reason);
             memory.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
         }
         match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
             // The cause is a freeze, a quarantined key, or too little money for the fees.
-            Err(CommandError::Refused(refusal)) => {
-                let action = "remove the cause, or propose to the quorum what removes it";
-                Ok(Next::Wait(
-                    StateReason::new(refusal.to_string()).alert_with(Role::Initiator, action),
-                ))
-            }
+            Err(CommandError::Refused(refusal)) => Ok(Next::Wait(
+                StateReason::new(reasons::internal_transfer_refused(refusal.reason))
+                    .alert(Role::Initiator),
+            )),
             Err(error) => Err(error.into()),
         }
     }
@@ -260,7 +259,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     };
     let pending = Pending::from_state(state, wallet, from);
     let max_pending = if from.funds.utxos().is_ok() { 1 } else { MAX_PENDING };
-    let under_way = || StateReason::new("internal transfers that are not over");
+    let under_way = || StateReason::new(reasons::awaiting_internal_transfers());
     if pending.moving.len() >= max_pending {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
@@ -284,7 +283,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
         // Users have approved transfers for which no funds are reserved yet, and an internal transfer could take
         // what they need.
         Choice::Move(_) if limits.rotation.is_some() && pending.approved => {
-            Ok(wait("transfers that were approved earlier"))
+            Ok(wait(reasons::awaiting_approved_withdrawals()))
         }
         Choice::Move(load) => request_internal_transfer(input, &limits, load),
         Choice::Needs(fee, at) => Ok(needs_native_asset(from, fee, at)),
@@ -292,12 +291,12 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
         Choice::TooLittle if limits.rotation.is_none() => {
-            let wait = StateReason::new("what is left would not deliver 20 times its fee now");
+            let wait = StateReason::new(reasons::remainder_not_worth_fee());
             Ok(wait_with_gas_alert(state, from, &limits, wait.until(after(now, RETRY_INTERVAL))))
         }
         Choice::TooLittle if is_left_behind(from, &tokens) => Ok(retire_key(input, &pending)),
-        Choice::TooLittle if !rejected.is_empty() => Ok(wait("tokens that can't leave it now")),
-        Choice::TooLittle | Choice::TooExpensive => Ok(too_expensive(&limits)),
+        Choice::TooLittle if !rejected.is_empty() => Ok(wait(reasons::awaiting_blocked_tokens())),
+        Choice::TooLittle | Choice::TooExpensive => Ok(too_expensive(from.network, &limits)),
     }
 }
 
@@ -317,56 +316,44 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
 
 /// Waits with an alert, because the policy doesn't say what moves of this wallet may cost.
 fn not_allowed(refusal: &Refusal) -> Step {
-    let reason = format!("clients' deposits stay at their addresses: {}", refusal.reason);
-    let action = "propose a policy that gives the network a gas station: an account and its limits";
-    Step::Wait(StateReason::new(reason).alert_with(Role::Compliance, action))
+    let reason = reasons::sweeps_need_gas_station(&refusal.reason);
+    Step::Wait(StateReason::new(reason).alert(Role::Compliance))
 }
 
 /// Waits with an alert, because an internal transfer costs more than is approved. Only a quorum, lower fees, or the next day can end
 /// this.
-fn too_expensive(limits: &InternalTransferLimits) -> Step {
+fn too_expensive(network: Network, limits: &InternalTransferLimits) -> Step {
     let InternalTransferLimits { max_fee, total, budget, rotation, .. } = limits;
     let left = budget.left(*total);
-    let (reason, action) = match (rotation, left < *max_fee) {
-        (Some(_), true) => (
-            format!("of the {total} that all internal transfers may cost together, {left} is left"),
-            "propose the rotation again, with a higher fee_total",
-        ),
-        (Some(_), false) => (
-            format!("an internal transfer costs more than the approved {max_fee} now"),
-            "wait for lower fees, or propose the rotation again, with a higher max_fee",
-        ),
-        (None, true) => (
-            format!("of the {total} in a day's fee budget, {left} is left"),
-            "wait for the next day (UTC), or propose a policy with a higher per-day",
-        ),
-        (None, false) => (
-            format!("an internal transfer costs more than the {max_fee} that the policy allows"),
-            "wait for lower fees, or propose a policy with a higher max fee for the gas station",
-        ),
+    let native = |amount| network.native_asset().amount(amount);
+    let reason = match (rotation, left < *max_fee) {
+        (Some(_), true) => reasons::rotation_budget_low(native(left), native(*total)),
+        (Some(_), false) => reasons::rotation_max_fee_too_low(native(*max_fee)),
+        (None, true) => reasons::daily_fee_budget_low(native(left), native(*total)),
+        (None, false) => reasons::gas_station_max_fee_too_low(native(*max_fee)),
     };
-    Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert(Role::Initiator))
 }
 
 /// Waits with an alert, because tokens can't pay for their own move, and the address `at` lacks the network's native
 /// asset for that.
 fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
-    let fee = Tokens::default().quantity(fee, from.network.native_asset());
+    let fee = from.network.native_asset().amount(fee);
     let address = address_text(from, at);
-    let reason = format!("tokens wait to be moved, and {address} lacks the {fee} that this costs");
-    let action = if at == AddressPath::OMNIBUS {
-        "pay so much to that address, or close the tokens in the policy"
+    let reason = if at == AddressPath::OMNIBUS {
+        reasons::omnibus_address_lacks_gas(&address, fee)
     } else {
-        "wait for lower fees or the client's next deposit, which brings more, or close the tokens in the policy"
+        reasons::deposit_address_lacks_gas(&address, fee)
     };
-    Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert(Role::Initiator))
 }
 
+/// Returns the address, or its derivation path if the log lacks it.
 fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
-    from.address_at(at).map(|(address, _)| address.to_string()).unwrap_or_default()
+    from.address_at(at).map_or_else(|| at.to_string(), |(address, _)| address.to_string())
 }
 
-fn wait(reason: &str) -> Step {
+fn wait(reason: Reason) -> Step {
     Step::Wait(StateReason::new(reason))
 }
 
@@ -417,23 +404,19 @@ fn wait_with_gas_alert(
     let in_account =
         active_account.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
     let free = from.funds.free(native);
+    let budget = native.amount(limits.total);
     let low = if limits.rotation.is_some() {
         None
     } else if in_account < limits.total {
-        Some((format!("account {}", limits.account), in_account))
+        Some(reasons::gas_account_low(limits.account, native.amount(in_account), budget))
     } else if from.funds.balance().is_ok() && free < limits.total {
         from.address_at(AddressPath::OMNIBUS)
-            .map(|(address, _)| (format!("address {address}"), free))
+            .map(|(address, _)| reasons::gas_address_low(address, native.amount(free), budget))
     } else {
         None
     };
-    let Some((payer, available)) = low else { return Step::Wait(wait) };
-    let quantity = |amount| Tokens::default().quantity(amount, native);
-    let available = quantity(available);
-    let daily_cost = quantity(limits.total);
-    let reason = format!("{payer} has {available}; a day's fee budget is {daily_cost}");
-    let action = "pay more to it, before clients' deposits have to wait";
-    Step::Wait(StateReason { reason: reason.into(), ..wait }.alert_with(Role::Initiator, action))
+    let Some(reason) = low else { return Step::Wait(wait) };
+    Step::Wait(StateReason { reason, ..wait }.alert(Role::Initiator))
 }
 
 /// Retires the key of a wallet that was emptied, once nothing needs the key.
@@ -443,20 +426,17 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
     let left = from.funds.total(from.network.native_asset());
     match key {
         None => {
-            let wait = StateReason::new("its key is quarantined");
-            Step::Wait(wait.alert_with(Role::Officer, "ask the quorum to release the key"))
+            let wait = StateReason::new(reasons::rotated_key_quarantined());
+            Step::Wait(wait.alert(Role::Officer))
         }
         Some(key) if key.retired && left.is_zero() => Step::Done,
         Some(key) if key.retired => {
-            let reason = format!(
-                "{} {} stay behind, because an internal transfer would not deliver 20 times its fee now. An \
-                 ordinary transfer can move what is at the wallet's omnibus address",
-                left.with_decimals(from.network.decimals()),
-                from.network.symbol()
-            );
+            let reason = reasons::rotation_left_dust(from.network.native_asset().amount(left));
             Step::Wait(StateReason::new(reason).until(after(now, RETRY_INTERVAL)))
         }
-        Some(_) if pending.any || from.funds.has_reservations() => wait("a transfer out of it"),
+        Some(_) if pending.any || from.funds.has_reservations() => {
+            wait(reasons::awaiting_outgoing_transfers())
+        }
         Some(_) => Step::Execute(Box::new(Command::RetireKey { wallet })),
     }
 }
@@ -470,8 +450,12 @@ fn derive_address(
     path: AddressPath,
 ) -> Result<Step, Refusal> {
     let to = active_wallet(state, wallet)?;
-    let address = key_address(key_of(state, to)?, to.network, path)
-        .map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))?;
+    let address = key_address(key_of(state, to)?, to.network, path).map_err(|error| {
+        Refusal::new(
+            ErrorCode::KeyState,
+            reasons::wallet_address_underivable().with_diagnostic(error),
+        )
+    })?;
     let account = match path.branch {
         Branch::Change => None,
         Branch::Deposit => from.address_at(path).and_then(|(_, account)| account),

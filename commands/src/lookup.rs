@@ -1,5 +1,6 @@
 //! Reads from the log's state what several jobs need.
 
+use crate::reasons;
 use strongroom_domain::{
     ErrorCode, KeyId, Network, Refusal, SignerId, State, WalletId, check_trusted,
     key::{ActiveKey, Key},
@@ -7,12 +8,12 @@ use strongroom_domain::{
 };
 
 pub(crate) fn active_wallet(state: &State, wallet: WalletId) -> Result<&ActiveWallet, Refusal> {
-    let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet");
+    let unknown = || Refusal::new(ErrorCode::WalletState, reasons::wallet_not_found());
     state.wallets.get(&wallet).ok_or_else(unknown)?.active()
 }
 
 pub(crate) fn key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
-    state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::KeyState, "there is no such key"))
+    state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::KeyState, reasons::key_not_found()))
 }
 
 /// Returns the key if it may be used, because it is not quarantined, and its [`trusted_participants`].

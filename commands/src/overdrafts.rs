@@ -2,7 +2,7 @@
 //! used.
 
 use crate::{
-    Bus,
+    Bus, reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{AccountId, Stream, governance::Role};
@@ -33,13 +33,10 @@ impl Job for Overdrafts {
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {
         let owed = self.0.read(|state| {
             let account = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
-            Some((account.client, state.tokens().quantity(account.overdraft, account.asset)))
+            Some((account.client, account.asset.amount(account.overdraft)))
         });
-        let Some((client, quantity)) = owed else { return Ok(Next::Done) };
-        let reason = format!(
-            "client {client} has used deposits that a reorg took back, and owes {quantity}"
-        );
-        let action = "ask the client for it; their account pays nothing until a deposit covers it";
-        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
+        let Some((client, overdraft)) = owed else { return Ok(Next::Done) };
+        let reason = reasons::client_owes_overdraft(client, overdraft);
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator)))
     }
 }

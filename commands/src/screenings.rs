@@ -4,7 +4,7 @@
 //! before clients must be reviewed.
 
 use crate::{
-    Bus,
+    Bus, reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use std::{fmt, time::Duration};
@@ -133,14 +133,10 @@ impl Screenings {
         if now >= clear_by {
             return self.execute(Command::ExpireTransfer { transfer }).await;
         }
-        match self
-            .0
-            .read(|state| screening_status(state, &ScreeningSubject::Transfer(transfer), now))?
-        {
-            ScreeningStatus::Clear => self.execute(Command::ClearTransfer { transfer }).await,
-            other @ (ScreeningStatus::Waits(_) | ScreeningStatus::Refused(_)) => {
-                Ok(Next::Wait(wait(&other).until(clear_by)))
-            }
+        let subject = ScreeningSubject::Transfer(transfer);
+        match wait(&self.0.read(|state| screening_status(state, &subject, now))?) {
+            None => self.execute(Command::ClearTransfer { transfer }).await,
+            Some(wait) => Ok(Next::Wait(wait.until(clear_by))),
         }
     }
 
@@ -156,17 +152,10 @@ impl Screenings {
             return Ok(Next::Wait(wait_for_observers(refusal)));
         }
         let now = self.0.now();
-        match self
-            .0
-            .read(|state| screening_status(state, &ScreeningSubject::Deposit(deposit), now))?
-        {
-            ScreeningStatus::Clear => {
-                let credit = Command::CreditDeposit { deposit, confirmations };
-                self.execute(credit).await
-            }
-            other @ (ScreeningStatus::Waits(_) | ScreeningStatus::Refused(_)) => {
-                Ok(Next::Wait(wait(&other)))
-            }
+        let subject = ScreeningSubject::Deposit(deposit);
+        match wait(&self.0.read(|state| screening_status(state, &subject, now))?) {
+            None => self.execute(Command::CreditDeposit { deposit, confirmations }).await,
+            Some(wait) => Ok(Next::Wait(wait)),
         }
     }
 
@@ -179,10 +168,8 @@ impl Screenings {
             (!state.lists.are_current(&half, now)).then_some(half.max_age_s)
         });
         let Some(half_age_s) = half_age_s else { return Next::Done };
-        let wait =
-            StateReason::new(format!("a sanctions list was not read for {half_age_s} seconds"));
-        let action = "see why the compliance server doesn't read it: soon nothing will be paid";
-        Next::Wait(wait.alert_with(Role::Compliance, action))
+        let wait = StateReason::new(reasons::sanctions_list_aging(Duration::from_secs(half_age_s)));
+        Next::Wait(wait.alert(Role::Compliance))
     }
 
     /// Raises an alert if clients must be reviewed soon.
@@ -193,10 +180,9 @@ impl Screenings {
             rules.clients.as_ref().map(|_| state.clients.reviews_by(soon))
         });
         let Some(due @ 1..) = due else { return Next::Done };
-        let wait = StateReason::new(format!("{due} clients must be reviewed within 30 days"));
-        let action = "review them, and ask the quorum for compliance: after that date, their transfers \
-                      are refused";
-        Next::Wait(wait.alert_with(Role::Compliance, action))
+        let wait =
+            StateReason::new(reasons::client_reviews_due(due, Duration::from_secs(REMINDER_S)));
+        Next::Wait(wait.alert(Role::Compliance))
     }
 
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
@@ -207,26 +193,28 @@ impl Screenings {
 
 /// Waits for observers. After an hour, an alert asks compliance officers to stand in for them.
 pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
-    let action = "ask the observers' operators why they don't agree, or look at the chain yourselves and \
-                  propose `confirm-on-chain`";
-    let wait = StateReason::new(refusal.reason).alert_with(Role::Compliance, action);
+    let wait =
+        StateReason::new(reasons::awaiting_observers(refusal.reason)).alert(Role::Compliance);
     wait.delayed(OBSERVERS_ALERT_DELAY).shared("observers")
 }
 
 /// Raises an alert if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anyone can send us dust from a listed address.
-fn wait(clearing: &ScreeningStatus) -> StateReason {
+/// Returns `None` if the subject is clear.
+fn wait(clearing: &ScreeningStatus) -> Option<StateReason> {
     let (reason, needs_human) = match clearing {
         ScreeningStatus::Waits(waits) => {
             let is_for_human = waits
                 .iter()
                 .any(|(check, party)| *party == Party::Human && *check != ScreeningCheck::Lists);
-            (clearing.waiting().map(String::from).unwrap_or_default(), is_for_human)
+            (clearing.waiting()?, is_for_human)
         }
-        ScreeningStatus::Refused(refusal) => (refusal.to_string(), true),
-        ScreeningStatus::Clear => (String::new(), false),
+        ScreeningStatus::Refused(refusal) => (refusal.reason.clone(), true),
+        ScreeningStatus::Clear => return None,
     };
-    let wait = StateReason::new(reason);
-    let action = "read the record on the compliance pages, and decide";
-    if needs_human { wait.alert_with(Role::Compliance, action) } else { wait }
+    Some(if needs_human {
+        StateReason::new(reasons::compliance_decision_needed(reason)).alert(Role::Compliance)
+    } else {
+        StateReason::new(reason)
+    })
 }

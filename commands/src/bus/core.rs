@@ -2,7 +2,7 @@
 //! running requests. Once the log is loaded, nothing here waits for the disk.
 
 use super::{CommandError, EventSummary, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
-use crate::LogClock;
+use crate::{LogClock, reasons};
 use std::{collections::HashSet, io};
 use strongroom_domain::{
     Actor, Command, ErrorCode, Event, RecordedEntry, Refusal, State, Stream, Timestamp,
@@ -136,7 +136,12 @@ impl Core {
         let idempotency = Idempotency { caller, key, request_sha256, outcome };
         // Checked before the entry is applied, because an append that the log refuses later stops the bus.
         let valid = idempotency.validate();
-        valid.map_err(|error| Refusal::new(ErrorCode::EntrySize, error.to_string()))?;
+        valid.map_err(|error| {
+            Refusal::new(
+                ErrorCode::EntrySize,
+                reasons::idempotency_record_invalid().with_diagnostic(error),
+            )
+        })?;
         Ok(idempotency)
     }
 
@@ -152,7 +157,7 @@ impl Core {
         let payload = payload.map_err(|error| self.stop(error.to_string()))?;
         if payload.len() > PAYLOAD_LIMIT {
             let size = payload.len();
-            let reason = format!("its entry would have {size} bytes, at most {PAYLOAD_LIMIT} fit");
+            let reason = reasons::entry_too_large(size, PAYLOAD_LIMIT);
             return Err(Refusal::new(ErrorCode::EntrySize, reason).into());
         }
         let elements = Payload::parse(&payload).map_err(|error| self.stop(error.to_string()))?;
@@ -167,8 +172,7 @@ impl Core {
         let recorded = RecordedEntry { head, time, command, events };
         // Signers see only the bytes. A value that doesn't survive its own encoding would stop them for good.
         if RecordedEntry::read(&entry, head.leaf, &payload).as_ref() != Ok(&recorded) {
-            let reason =
-                "its entry would not decode to the same command and events: check its values";
+            let reason = reasons::entry_round_trip_failed();
             return Err(Refusal::new(ErrorCode::LogUnlawful, reason).into());
         }
         let evolved = self.state.evolve(&recorded);
@@ -178,7 +182,7 @@ impl Core {
 
     /// Stops the bus until the server is restarted.
     pub(super) fn stop(&mut self, reason: String) -> CommandError {
-        tracing::error!(reason, "the command bus has stopped");
+        tracing::error!(%reason, "the command bus has stopped");
         let first_reason = self.stopped.borrow().clone().unwrap_or(reason);
         self.stopped.send_replace(Some(first_reason.clone()));
         CommandError::Corrupt { reason: first_reason }

@@ -22,7 +22,7 @@ pub use request::{CommandError, IdempotencyKey, Request};
 pub use snapshot::Snapshot;
 
 use self::core::Core;
-use crate::LogClock;
+use crate::{LogClock, reasons};
 use std::{
     cell::RefCell,
     io,
@@ -138,7 +138,8 @@ impl Bus {
             // The approval message names the entry that opened the proposal by its hash. Until that entry is durable, a crash
             // can put another one in its place, and then the signature would be unusable.
             let votes = votes.filter(|_| context.opened_at.position <= durable);
-            let not_open = || Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open");
+            let not_open =
+                || Refusal::new(ErrorCode::ProposalNotOpen, reasons::proposal_not_open(proposal));
             let votes = votes.ok_or_else(not_open)?;
             Ok(approval_message::approval(state, &context, votes, vote, approver))
         })

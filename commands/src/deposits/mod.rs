@@ -42,6 +42,7 @@ use self::{
 use crate::{
     Bus, ChainNodes, CommandError, Request,
     lookup::confirmations,
+    reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup, WorkerHandle, after},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -125,7 +126,7 @@ impl Job for Blocks {
         let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
         // No network is ever set aside, because a human may repair the node at any time.
         match reader.step(memory).await {
-            Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason.into())),
+            Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
             result => result,
         }
     }
@@ -169,15 +170,12 @@ fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<StateReason
     let count = heights.len();
     let lowest = heights.next()?;
     let height = tip.height;
-    let reason =
-        format!("the node gives block {height}, but {count} before aren't read, from {lowest} on");
-    let action = "connect a node that has them, and let an officer resolve the network's open discrepancies: \
-                  their deposits aren't credited until then";
-    Some(StateReason::new(reason).alert_with(Role::Administrator, action))
+    let reason = reasons::blocks_skipped(count, lowest, height);
+    Some(StateReason::new(reason).alert(Role::Administrator))
 }
 
 fn chain_changed() -> StepError {
-    StepError::Unavailable("the chain changed while it was read".to_owned().into())
+    StepError::Unavailable(reasons::chain_changed_during_scan())
 }
 
 impl Reader<'_> {
@@ -185,9 +183,11 @@ impl Reader<'_> {
         let Blocks { bus, nodes, worker, interval, .. } = self.blocks;
         let tip = match self.node.tip().await {
             Err(error @ NodeError::WrongChain { .. }) => {
-                let wait = StateReason::new(error.to_string()).until(after(bus.now(), *interval));
-                let action = "correct the node, or its url under [[nodes]]";
-                return Ok(Next::Wait(wait.alert_with(Role::Administrator, action)));
+                let wait = StateReason::new(
+                    reasons::node_on_wrong_chain(self.network).with_diagnostic(error),
+                )
+                .until(after(bus.now(), *interval));
+                return Ok(Next::Wait(wait.alert(Role::Administrator)));
             }
             tip => tip?,
         };
@@ -218,8 +218,8 @@ impl Reader<'_> {
                 memory.block_history.last().map(|last| last.height).max(memory.recent.last());
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
-                let reason = format!("the node is behind: it lacks block {height}, read before");
-                return Err(StepError::Unavailable(reason.into()));
+                let reason = reasons::node_behind(self.network, height);
+                return Err(StepError::Unavailable(reason));
             }
         }
         // Other jobs count confirmations from the tip, so they learn of it before its blocks are
@@ -233,7 +233,7 @@ impl Reader<'_> {
         if memory.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
-        let next_block = || StateReason::new(format!("block {}", tip.height.saturating_add(1)));
+        let next_block = || StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)));
         let wait = skipped_blocks_alert(&memory.skipped, &tip).unwrap_or_else(next_block);
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }
@@ -300,8 +300,7 @@ impl Reader<'_> {
         if from < memory.block_history.next() {
             let mut parent = None;
             if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
-                let missing =
-                    || StepError::Unavailable(format!("the node lacks block {height}").into());
+                let missing = || StepError::Unavailable(reasons::node_lacks_block(network, height));
                 let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
                 parent = Some(BlockRef { height, hash });
             }

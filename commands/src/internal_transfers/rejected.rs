@@ -2,22 +2,25 @@
 //! the token, or frozen the address. Nothing is requested for them, so other deposits move meanwhile.
 
 use super::{RETRY_INTERVAL, choice::MAX_CANDIDATES};
-use crate::worker::{Next, StateReason, after};
+use crate::{
+    reasons,
+    worker::{Next, StateReason, after},
+};
 use std::collections::BTreeMap;
-use strongroom_domain::{AddressPath, Asset, Timestamp, governance::Role};
+use strongroom_domain::{AddressPath, Asset, Reason, Timestamp, governance::Role};
 
 /// The rejected moves, by token and address.
 #[derive(Default)]
 pub(super) struct Rejected(BTreeMap<Asset, BTreeMap<AddressPath, Rejection>>);
 
 struct Rejection {
-    reason: String,
+    reason: Reason,
     /// When the node is asked again.
     until: Timestamp,
 }
 
 impl Rejected {
-    pub(super) fn add(&mut self, asset: Asset, at: AddressPath, reason: String, now: Timestamp) {
+    pub(super) fn add(&mut self, asset: Asset, at: AddressPath, reason: Reason, now: Timestamp) {
         let rejection = Rejection { reason, until: after(now, RETRY_INTERVAL) };
         self.0.entry(asset).or_default().insert(at, rejection);
     }
@@ -49,19 +52,17 @@ impl Rejected {
         let mut rejections = self.0.values().flat_map(BTreeMap::values);
         let Some(Rejection { reason, .. }) = rejections.next() else { return next };
         let count = rejections.count().saturating_add(1);
-        let reason = format!("internal transfers of tokens would fail ({count}), such as {reason}");
+        let reason = reasons::token_transfers_would_fail(count, reason);
         let wait = match next {
             Next::Done => return Next::Done,
             // With `Continue` the alert would close until the next step ends. This wait is over at once.
             Next::Continue => StateReason::new(reason).until(now),
             Next::Wait(wait) if wait.alert.is_some() => {
-                let reason = format!("{}; {reason}", wait.reason);
-                return Next::Wait(StateReason { reason: reason.into(), ..wait });
+                let reason = reasons::multiple_wallet_problems(wait.reason, reason);
+                return Next::Wait(StateReason { reason, ..wait });
             }
-            Next::Wait(wait) => StateReason { reason: reason.into(), ..wait },
+            Next::Wait(wait) => StateReason { reason, ..wait },
         };
-        let action = "ask the token's issuer, who may have paused it, or frozen the address; \
-                      other deposits move meanwhile";
-        Next::Wait(wait.alert_with(Role::Officer, action))
+        Next::Wait(wait.alert(Role::Officer))
     }
 }

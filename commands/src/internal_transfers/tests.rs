@@ -128,9 +128,10 @@ fn swept(step: Step) -> InternalRequested {
     requested
 }
 
-fn alert(step: Step) -> String {
+fn alert(step: Step) -> Reason {
     let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-    wait.reason.to_string()
+    assert!(wait.alert.is_some());
+    wait.reason
 }
 
 #[test]
@@ -148,7 +149,8 @@ fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
 #[test]
 fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
-    assert!(alert(next(&state, 1_001)).contains("higher max_fee"));
+    let native = |units| NETWORK.native_asset().amount(Amount::new(units));
+    assert_eq!(alert(next(&state, 1_001)), reasons::rotation_max_fee_too_low(native(1_000)));
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
@@ -159,7 +161,7 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
     // The first internal transfer was authorized to cost 800, so 700 of 1 500 are left.
-    assert!(alert(next(&state, 701)).contains("higher fee_total"));
+    assert_eq!(alert(next(&state, 701)), reasons::rotation_budget_low(native(700), native(1_500)));
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
 }
@@ -307,16 +309,23 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     for n in 1..20 {
         let first = AddressPath::deposit(n);
         assert_eq!(next(&state, &rejected), (token, first));
-        rejected.add(token, first, "frozen".to_owned(), start);
+        rejected.add(token, first, reasons::token_transfer_rejected(token, "frozen"), start);
     }
     assert_eq!(next(&state, &rejected), (token, AddressPath::deposit(20)));
     // The client's coins leave the address without the token.
     receive(&mut state, OLD, AddressPath::deposit(1), 100_000);
-    rejected.add(token, AddressPath::deposit(20), "frozen".to_owned(), start);
+    rejected.add(
+        token,
+        AddressPath::deposit(20),
+        reasons::token_transfer_rejected(token, "frozen"),
+        start,
+    );
     assert_eq!(next(&state, &rejected), (UTXOS, AddressPath::deposit(1)));
 
     let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no alert") };
-    assert!(wait.reason.contains("(20)") && wait.alert.is_some(), "{wait:?}");
+    let cause = reasons::token_transfer_rejected(token, "frozen");
+    assert_eq!(wait.reason, reasons::token_transfers_would_fail(20, &cause));
+    assert!(wait.alert.is_some());
     rejected.forget(after(start, RETRY_INTERVAL));
     assert_eq!(rejected.explain(Next::Continue, start), Next::Continue);
 }
@@ -332,14 +341,14 @@ fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
             &state,
             active_wallet(&state, OLD).unwrap(),
             &limits,
-            StateReason::new("an internal transfer"),
+            StateReason::new(reasons::awaiting_internal_transfers()),
         );
         let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-        (wait.reason.to_string(), wait.alert.is_some())
+        (wait.reason, wait.alert.is_some())
     };
-    assert_eq!(says(0), ("an internal transfer".to_owned(), false));
-    let (reason, is_alert) = says(1);
-    assert!(is_alert && reason.contains(&limits.account.to_string()), "{reason}");
+    assert_eq!(says(0), (reasons::awaiting_internal_transfers(), false));
+    let native = |units| NETWORK.native_asset().amount(Amount::new(units));
+    assert_eq!(says(1), (reasons::gas_account_low(limits.account, native(0), native(1)), true));
 }
 
 #[test]

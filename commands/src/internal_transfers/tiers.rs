@@ -8,7 +8,10 @@ use super::{
     derive_address, key_of, needs_native_asset, own_intent, own_path, request_internal_transfer,
     too_expensive,
 };
-use crate::worker::{StateReason, after};
+use crate::{
+    reasons,
+    worker::{StateReason, after},
+};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, InternalTransferLimits, ProposalId, Refusal,
@@ -83,26 +86,21 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         (Ok(Some(max_balance)), Ok(limits)) => (max_balance, limits),
         (Ok(None), _) => return Ok(None),
         (Err(refusal), _) | (_, Err(refusal)) => {
-            let reason = format!("the wallet's max balance has no effect: {}", refusal.reason);
-            let action = "propose a policy that names a colder wallet and a gas station";
-            return Ok(Some(Step::Wait(
-                StateReason::new(reason).alert_with(Role::Compliance, action),
-            )));
+            let reason = reasons::max_balance_ineffective(refusal.reason);
+            return Ok(Some(Step::Wait(StateReason::new(reason).alert(Role::Compliance))));
         }
     };
     if active_wallet.funds.free(asset) > max_balance.max {
         if memory.rejected.contains(asset, AddressPath::OMNIBUS) {
-            return Ok(Some(Step::Wait(StateReason::new("a token that can't leave it now"))));
+            return Ok(Some(Step::Wait(StateReason::new(reasons::awaiting_blocked_tokens()))));
         }
         let limits = InternalTransferLimits { to: max_balance.colder, ..limits };
         return move_excess(input, &max_balance, &limits).map(Some);
     }
     let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
     if let Some(next_refill) = next_refill.filter(|next_refill| now < *next_refill) {
-        let wait =
-            StateReason::new("it runs low, although a refill was asked for").until(next_refill);
-        let action = "approve a refill, or propose a policy in which the wallet keeps more";
-        return Ok(Some(Step::Wait(wait.alert_with(Role::Initiator, action))));
+        let wait = StateReason::new(reasons::wallet_still_low(wallet, asset)).until(next_refill);
+        return Ok(Some(Step::Wait(wait.alert(Role::Initiator))));
     }
     request_refill(input, &max_balance, &limits).map(Some)
 }
@@ -115,9 +113,7 @@ fn move_excess(
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
     if has_open_rebalance(state, wallet, max_balance) {
-        return Ok(Step::Wait(StateReason::new(
-            "an internal transfer to the colder wallet that is not over",
-        )));
+        return Ok(Step::Wait(StateReason::new(reasons::awaiting_rebalance())));
     }
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
@@ -132,15 +128,13 @@ fn move_excess(
         Funds::Balance(_) => (Vec::new(), excess),
     };
     if amount.is_zero() {
-        return Ok(Step::Wait(StateReason::new(
-            "what is above the max balance is in UTXOs with tokens",
-        )));
+        return Ok(Step::Wait(StateReason::new(reasons::excess_in_token_utxos())));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee =
         if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
     let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
-    let Some(cost) = cost else { return Ok(too_expensive(limits)) };
+    let Some(cost) = cost else { return Ok(too_expensive(from.network, limits)) };
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
         return Ok(needs_native_asset(from, cost, AddressPath::OMNIBUS));
     }
@@ -184,9 +178,8 @@ fn request_refill(
     let missing = keep.checked_sub(to.funds.total(asset)).unwrap_or_default();
     let amount = missing.min(available);
     if amount.is_zero() {
-        let reason = format!("it runs low, and wallet {colder} has nothing to refill it with");
-        let action = "pay more into our wallets, or propose a policy with other max balances";
-        return Ok(Step::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)));
+        let reason = reasons::refill_source_empty(wallet, asset, colder);
+        return Ok(Step::Wait(StateReason::new(reason).alert(Role::Initiator)));
     }
     let intent = Intent { wallet: colder, ..own_intent(input, limits, asset, amount, destination) };
     let expires_at = now.plus_seconds(state.transfer_lifetime_s(colder)?);

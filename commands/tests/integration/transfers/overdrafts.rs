@@ -4,7 +4,7 @@
 use strongroom_commands::overdrafts::Overdrafts;
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
-use strongroom_domain::{Command, DepositId, Network};
+use strongroom_domain::{Amount, Command, DepositId, Network, reason::ReasonParam};
 use strongroom_domain_testkit::commands::txid;
 
 #[tokio::test]
@@ -19,7 +19,10 @@ async fn an_overdraft_raises_an_alert_until_a_deposit_covers_it() {
     bus.run(Command::RevertDeposit { deposit }).await;
     assert_eq!(job.items(), [wallet.account]);
     let Ok(Next::Wait(wait)) = job.step(&wallet.account, &mut ()).await else { panic!("no alert") };
-    assert!(wait.alert.is_some() && wait.reason.contains("(800 wei)"), "{wait:?}");
+    assert!(wait.alert.is_some());
+    let owed = wallet.network.native_asset().amount(Amount::new(800));
+    assert_eq!(wait.reason.code(), "client_owes_overdraft");
+    assert_eq!(wait.reason.param("overdraft"), Some(&ReasonParam::Amount(owed)));
     bus.credit(wallet.deposit(txid(2).to_string(), 800)).await;
     assert!(job.items().is_empty());
     assert_eq!(job.step(&wallet.account, &mut ()).await, Ok(Next::Done));

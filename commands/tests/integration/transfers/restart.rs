@@ -7,10 +7,10 @@ use strongroom_commands::deadlines::Deadlines;
 use strongroom_commands::signers::SignerCallError;
 use strongroom_commands::transfer::{TransferSettings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
-use strongroom_commands::{Bus, ChainNodes};
+use strongroom_commands::{Bus, ChainNodes, reasons};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus, unreachable_signers};
 use strongroom_domain::protocol::SignerRequest;
-use strongroom_domain::{Network, SignerId, TransferId};
+use strongroom_domain::{Network, Reason, SignerId, TransferId};
 use strongroom_domain_testkit::names::clock;
 
 const ETH: Network = Network::ETHEREUM_DEV;
@@ -29,10 +29,10 @@ fn start(bus: &Bus) -> Worker {
     worker
 }
 
-async fn reason(worker: &Worker, transfer: TransferId) -> String {
+async fn reason(worker: &Worker, transfer: TransferId) -> Reason {
     loop {
         match worker.handle().waiting(Transfers::NAME, transfer) {
-            Some(waiting) => return waiting.reason.to_string(),
+            Some(waiting) => return waiting.reason,
             None => tokio::time::sleep(Duration::from_millis(1)).await,
         }
     }
@@ -47,7 +47,7 @@ async fn the_job_continues_old_transfers_after_a_restart() {
     let reopened = Bus::open(bus.log(), clock).await.unwrap();
     assert_eq!(reopened.log().head(), bus.log().head());
     let worker = start(&bus);
-    let missing = "no node of ethereum-dev is configured";
+    let missing = reasons::node_not_configured(ETH);
     assert_eq!(reason(&worker, before).await, missing);
     let after = bus.withdraw(&wallet, 10, 5).await;
     assert_eq!(reason(&worker, after).await, missing);

@@ -3,12 +3,13 @@
 //! Signers refuse entries from the future, and the log's time never goes back. So after a single entry with
 //! a wrong date, they would sign nothing until that time comes.
 
-use crate::worker::after;
+use crate::{reasons, worker::after};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
-use strongroom_domain::{SignerId, Timestamp};
+use strongroom_domain::{Reason, SignerId, Timestamp};
 use tokio::time::Instant;
 
 /// How far ahead of all signers an entry may be dated, and how far a signer's clock may be off before users
@@ -48,17 +49,22 @@ impl LogClock {
         self.signers().insert(signer, (now, Instant::now()));
     }
 
-    /// How far a signer's clock is from this server's, in words. `None` if they agree, or if nothing is
+    /// How far a signer's clock is from this server's. `None` if they agree, or if nothing is
     /// known of it.
-    pub(crate) fn difference(&self, signer: SignerId) -> Option<String> {
+    pub(crate) fn difference(&self, signer: SignerId) -> Option<Reason> {
         let (time, received_at) = self.signers().get(&signer).copied()?;
-        let offset = describe_offset(current_time(time, received_at), (self.0.own)())?;
-        Some(format!("its clock is {offset} this server's"))
+        let (theirs, ours) = (current_time(time, received_at), (self.0.own)());
+        let offset = offset(theirs, ours)?;
+        Some(if theirs < ours {
+            reasons::signer_clock_behind(offset)
+        } else {
+            reasons::signer_clock_ahead(offset)
+        })
     }
 
-    /// How far this server's clock is from a signer's, in words, if most signers agree with that signer. Then it is
+    /// How far this server's clock is from a signer's, if most signers agree with that signer. Then it is
     /// probably the server's clock that is wrong.
-    pub(crate) fn own_difference(&self, signer: SignerId) -> Option<String> {
+    pub(crate) fn own_difference(&self, signer: SignerId) -> Option<Reason> {
         let signers = self.signers().clone();
         let (time, received_at) = signers.get(&signer).copied()?;
         let theirs = current_time(time, received_at);
@@ -67,8 +73,12 @@ impl LogClock {
         let agreeing = times.filter(|time| agree(*time, theirs) && !agree(*time, ours)).count();
         // A single signer against the server shows nothing about who is right.
         let is_majority = agreeing > 1 && agreeing > signers.len() / 2;
-        let offset = describe_offset(ours, theirs).filter(|_| is_majority)?;
-        Some(format!("this server's clock is {offset} those of most signers"))
+        let offset = offset(ours, theirs).filter(|_| is_majority)?;
+        Some(if ours < theirs {
+            reasons::server_clock_behind(offset)
+        } else {
+            reasons::server_clock_ahead(offset)
+        })
     }
 
     fn signers(&self) -> MutexGuard<'_, BTreeMap<SignerId, (Timestamp, Instant)>> {
@@ -84,10 +94,9 @@ fn agree(time: Timestamp, other: Timestamp) -> bool {
     seconds_apart(time, other) <= TOLERANCE_S
 }
 
-/// Returns words such as `95 s behind`. `None` if the times agree.
-fn describe_offset(time: Timestamp, reference: Timestamp) -> Option<String> {
-    let side = if time < reference { "behind" } else { "ahead of" };
-    (!agree(time, reference)).then(|| format!("{} s {side}", seconds_apart(time, reference)))
+/// Returns how far apart the times are, or `None` if they agree.
+fn offset(time: Timestamp, other: Timestamp) -> Option<Duration> {
+    (!agree(time, other)).then(|| Duration::from_secs(seconds_apart(time, other)))
 }
 
 /// The current time of a clock that showed `time` at `received_at`.
@@ -120,9 +129,12 @@ mod tests {
         clock.hear(B, START.plus_seconds(1));
         SERVER_SECONDS.store(3_600, Ordering::Relaxed);
         assert_eq!(clock.now(), START.plus_seconds(1 + TOLERANCE_S));
-        tokio::time::advance(std::time::Duration::from_secs(10)).await;
+        tokio::time::advance(Duration::from_secs(10)).await;
         assert_eq!(clock.now(), START.plus_seconds(11 + TOLERANCE_S));
-        assert_eq!(clock.difference(A).unwrap(), "its clock is 3590 s behind this server's");
+        assert_eq!(
+            clock.difference(A).unwrap(),
+            reasons::signer_clock_behind(Duration::from_secs(3590))
+        );
 
         // A signer's clock confirms the jump, as after a pause of the server.
         clock.hear(B, START.plus_seconds(3_601));
@@ -130,7 +142,10 @@ mod tests {
         assert_eq!(clock.difference(B), None);
         SERVER_SECONDS.store(0, Ordering::Relaxed);
         assert_eq!(clock.now(), START);
-        assert_eq!(clock.difference(B).unwrap(), "its clock is 3601 s ahead of this server's");
+        assert_eq!(
+            clock.difference(B).unwrap(),
+            reasons::signer_clock_ahead(Duration::from_secs(3601))
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -143,7 +158,7 @@ mod tests {
         clock.hear(third, START);
         assert_eq!(clock.own_difference(A), None);
         clock.hear(B, START.plus_seconds(96));
-        let reason = "this server's clock is 95 s behind those of most signers";
+        let reason = reasons::server_clock_behind(Duration::from_secs(95));
         assert_eq!(clock.own_difference(A).unwrap(), reason);
         assert_eq!(clock.own_difference(third), None);
     }

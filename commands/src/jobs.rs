@@ -1,10 +1,10 @@
 //! Lets the worker run jobs on the command bus: wakes jobs after new entries of the log, and tells the
 //! worker how to handle errors of commands, signers and checkpoints.
 
-use crate::{Bus, CommandError, checkpoints::NotWitnessed, signers::SignerCallError};
+use crate::{Bus, CommandError, PortError, checkpoints::NotWitnessed, signers::SignerCallError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{collections::BTreeSet, time::Duration};
-use strongroom_domain::{RecordedEntry, State, Timestamp, UnreadableEntry};
+use strongroom_domain::{RecordedEntry, State, Timestamp, UnreadableEntry, reason::ReasonRenderer};
 use strongroom_rpc::ReadState;
 use strongroom_store::{Position, ReadError, Record, Subscription};
 use strongroom_worker::{Log, StepError, Wake};
@@ -41,6 +41,10 @@ impl Log for Bus {
         let log = self.log();
         let entries = log.subscribe(log.head().position.next().unwrap_or(Position::FIRST));
         follow(self.clone(), entries, wake).boxed()
+    }
+
+    fn with_renderer(&self, render: &mut dyn FnMut(ReasonRenderer<'_>)) {
+        self.read(|state| render(ReasonRenderer::new(state)));
     }
 }
 
@@ -93,9 +97,9 @@ async fn log_stopped(bus: &Bus) -> String {
 
 /// Runs blocking work on another thread.
 pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|panic| panic.to_string())?
+    work: impl FnOnce() -> Result<T, PortError> + Send + 'static,
+) -> Result<T, PortError> {
+    tokio::task::spawn_blocking(work).await?
 }
 
 impl ReadState for Bus {
@@ -107,7 +111,8 @@ impl ReadState for Bus {
 impl From<CommandError> for StepError {
     fn from(error: CommandError) -> Self {
         match error {
-            CommandError::Refused(_) | CommandError::KeyReused { .. } => Self::failed(error),
+            CommandError::Refused(refusal) => refusal.into(),
+            CommandError::KeyReused { .. } => Self::failed(error),
             CommandError::Conflict { reason } | CommandError::Unavailable { reason } => {
                 Self::unavailable(reason)
             }
@@ -121,17 +126,17 @@ impl From<SignerCallError> for StepError {
         match error {
             SignerCallError::Unreachable { .. }
             | SignerCallError::NeedsOfflineSession { .. }
-            | SignerCallError::Lost { .. } => Self::unavailable(error),
+            | SignerCallError::Lost { .. } => Self::Unavailable(error.reason()),
             SignerCallError::Unknown { .. }
             | SignerCallError::Malformed { .. }
-            | SignerCallError::OtherLog { .. } => Self::failed(error),
+            | SignerCallError::OtherLog { .. } => Self::Failed(error.reason()),
         }
     }
 }
 
 impl From<NotWitnessed> for StepError {
     fn from(error: NotWitnessed) -> Self {
-        Self::unavailable(error)
+        Self::Unavailable(error.into())
     }
 }
 

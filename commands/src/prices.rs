@@ -2,11 +2,11 @@
 //! rules about the value of transfers. The ledger verifies the signatures.
 
 use crate::{
-    Bus, CommandError,
+    Bus, CommandError, PortError, reasons,
     worker::{Job, Next, StateReason, StepError},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
-use strongroom_domain::{Asset, Command, Timestamp, governance::Role, price::Quoted};
+use strongroom_domain::{Asset, Command, Reason, Timestamp, governance::Role, price::Quoted};
 use strongroom_store::BoxFuture;
 
 #[cfg(test)]
@@ -23,11 +23,11 @@ pub struct Prices {
 /// Where signed prices can be read.
 pub trait QuoteSource: Send + Sync {
     /// Returns all current prices, or why they can't be read.
-    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>>;
+    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>>;
 }
 
 /// The newest price of each asset that the ledger refused, and why. It isn't submitted again.
-type Refused = BTreeMap<Asset, (Timestamp, String)>;
+type Refused = BTreeMap<Asset, (Timestamp, Reason)>;
 
 impl Job for Prices {
     const NAME: &'static str = "prices";
@@ -50,23 +50,44 @@ impl Job for Prices {
             match self.bus.record(Command::QuotePrice(quoted)).await {
                 Ok(_) => drop(refused.remove(&asset)),
                 Err(CommandError::Refused(refusal)) => {
-                    refused.insert(asset, (at, refusal.to_string()));
+                    refused.insert(asset, (at, refusal.reason));
                 }
                 Err(error) => return Err(error.into()),
             }
         }
         let next = self.bus.now().plus_seconds(self.every_s);
-        let refused = refused.iter().map(|(asset, (at, why))| format!("{asset} of {at}: {why}"));
+        let refused =
+            refused.iter().map(|(asset, (at, why))| reasons::price_refused(*asset, *at, why));
         let refused: Vec<_> = refused.collect();
         Ok(Next::Wait(if refused.is_empty() {
-            StateReason::new("newer prices").until(next)
+            StateReason::new(reasons::awaiting_prices()).until(next)
         } else {
-            let reason = format!("the ledger refused the price of {}", refused.join("; "));
-            StateReason::new(reason)
-                .until(next)
-                .alert_with(Role::Administrator, "correct the price source")
+            let reason = reasons::prices_refused(refused);
+            StateReason::new(reason).until(next).alert(Role::Administrator)
         }))
     }
+}
+
+/// Prices need far less. A larger file is a mistake, and is not read into memory.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
+
+/// A line that is not a signed price.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}: {error}")]
+pub struct MalformedQuote {
+    /// Counted from 1.
+    line: u32,
+    error: serde_json::Error,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum QuoteFileError {
+    #[error("{path}: {error}")]
+    Read { path: PathBuf, error: std::io::Error },
+    #[error("{path} has {size} bytes, but the limit is {MAX_FILE_BYTES}")]
+    TooLarge { path: PathBuf, size: u64 },
+    #[error("{path}: {error}")]
+    Parse { path: PathBuf, error: MalformedQuote },
 }
 
 /// A file of signed prices, as `strongroom price follow` writes it. Replace it by renaming another
@@ -80,31 +101,29 @@ impl QuoteFile {
         Self(path)
     }
 
-    async fn quotes(&self) -> Result<Vec<Quoted>, String> {
-        /// Prices need far less. A larger file is a mistake, and is not read into memory.
-        const MAX_BYTES: u64 = 1024 * 1024;
-        let path = self.0.display();
-        let with_path = |error: std::io::Error| format!("{path}: {error}");
-        let size = tokio::fs::metadata(&self.0).await.map_err(with_path)?.len();
-        if size > MAX_BYTES {
-            return Err(format!("{path} has {size} bytes, but at most {MAX_BYTES} are allowed"));
+    async fn quotes(&self) -> Result<Vec<Quoted>, QuoteFileError> {
+        let path = || self.0.clone();
+        let unreadable = |error| QuoteFileError::Read { path: path(), error };
+        let size = tokio::fs::metadata(&self.0).await.map_err(unreadable)?.len();
+        if size > MAX_FILE_BYTES {
+            return Err(QuoteFileError::TooLarge { path: path(), size });
         }
-        let text = tokio::fs::read_to_string(&self.0).await.map_err(with_path)?;
-        quotes(&text).map_err(|reason| format!("{path}: {reason}"))
+        let text = tokio::fs::read_to_string(&self.0).await.map_err(unreadable)?;
+        quotes(&text).map_err(|error| QuoteFileError::Parse { path: path(), error })
     }
 }
 
 impl QuoteSource for QuoteFile {
-    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
-        Box::pin(self.quotes())
+    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
+        Box::pin(async { Ok(self.quotes().await?) })
     }
 }
 
 /// Parses signed prices, one JSON object on a line. Skips empty lines.
-pub fn quotes(text: &str) -> Result<Vec<Quoted>, String> {
+pub fn quotes(text: &str) -> Result<Vec<Quoted>, MalformedQuote> {
     let lines = text.lines().zip(1_u32..).filter(|(line, _)| !line.trim().is_empty());
     let read = |(line, number): (&str, u32)| {
-        serde_json::from_str(line).map_err(|error| format!("line {number}: {error}"))
+        serde_json::from_str(line).map_err(|error| MalformedQuote { line: number, error })
     };
     lines.map(read).collect()
 }

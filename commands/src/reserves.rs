@@ -4,8 +4,10 @@
 //! sign. Finally a user seals the epoch, which puts the totals into the log.
 
 use crate::{
+    PortError,
     jobs::blocking,
-    proof::{Proofs, Stop, wait},
+    proof::{Proofs, Stop},
+    reasons,
     reconciliation::{self, Compared, LastComparison},
     screenings::OBSERVERS_ALERT_DELAY,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
@@ -17,7 +19,7 @@ use std::{
 };
 use strongroom_chains::Sender;
 use strongroom_domain::{
-    AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
+    AddressPath, Asset, Command, Network, Position, Reason, State, Stream, Timestamp, WalletId,
     approval_message,
     attestation::AttestedFact,
     governance::Role,
@@ -50,7 +52,7 @@ pub struct Epochs {
     /// Lets keys sign.
     pub proofs: Proofs,
     /// Returns an epoch's secret, from which the places and keys of all clients in its trees follow.
-    pub secret: Box<dyn Fn(u32) -> Result<[u8; 32], String> + Send + Sync>,
+    pub secret: Box<dyn Fn(u32) -> Result<[u8; 32], PortError> + Send + Sync>,
     /// `None` if nothing compares wallets with their chains.
     pub comparisons: Option<Comparisons>,
 }
@@ -68,7 +70,7 @@ pub struct SigningProgress {
     /// The last wallet whose key was asked.
     last: Option<WalletId>,
     /// The reason of the first key that couldn't sign.
-    reason: Option<String>,
+    reason: Option<Reason>,
 }
 
 /// What the open epoch needs next.
@@ -143,12 +145,12 @@ impl Job for Epochs {
         match self.proofs.bus.read(Stage::from_state) {
             Stage::Closed(None) => Ok(Next::Done),
             Stage::Closed(Some(due)) if due > self.proofs.bus.now() => {
-                Ok(Next::Wait(StateReason::new("the next epoch is due then").until(due)))
+                Ok(Next::Wait(StateReason::new(reasons::next_reserves_epoch_due(due)).until(due)))
             }
             Stage::Closed(Some(_)) => match self.record(Command::OpenReserves).await {
                 // The domain refuses if no client is owed anything yet.
                 Err(StepError::Failed(reason)) => {
-                    Ok(Next::Wait(self.wait(reason.to_string(), OPENING_RETRY_INTERVAL)))
+                    Ok(Next::Wait(self.wait(reason, OPENING_RETRY_INTERVAL)))
                 }
                 opened => opened,
             },
@@ -159,12 +161,10 @@ impl Job for Epochs {
                     return Ok(Next::Continue);
                 }
                 if unsigned.is_empty() && uncounted.is_empty() && unobserved > 0 {
-                    let reason = format!("observers must see what {unobserved} wallets hold");
-                    let action =
-                        "ask the observers' operators why, or seal the epoch without these wallets";
+                    let reason = reasons::reserves_awaiting_observers(unobserved);
                     let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
                     return Ok(Next::Wait(
-                        wait.alert_with(Role::Officer, action).delayed(OBSERVERS_ALERT_DELAY),
+                        wait.alert(Role::Officer).delayed(OBSERVERS_ALERT_DELAY),
                     ));
                 }
                 if unsigned.is_empty() {
@@ -182,7 +182,7 @@ impl Epochs {
         Ok(Next::Continue)
     }
 
-    fn wait(&self, reason: String, delay: Duration) -> StateReason {
+    fn wait(&self, reason: Reason, delay: Duration) -> StateReason {
         StateReason::new(reason).until(after(self.proofs.bus.now(), delay))
     }
 
@@ -214,7 +214,7 @@ impl Epochs {
             return Ok(Next::Continue);
         };
         let secret = (self.secret)(epoch).map_err(StepError::failed)?;
-        let build = move || trees(&claims, &facts, &secret).map_err(|error| error.to_string());
+        let build = move || trees(&claims, &facts, &secret).map_err(PortError::from);
         let trees = blocking(build).await.map_err(StepError::failed)?;
         self.record(Command::CommitReserves(Committed { epoch, trees })).await
     }
@@ -247,25 +247,21 @@ impl Epochs {
     /// What the epoch waits for once no key has anything to sign.
     fn wait_for_others(&self, uncounted: &BTreeSet<Network>) -> Next {
         if uncounted.is_empty() {
-            let wait = StateReason::new("the keys of all wallets have signed");
-            return Next::Wait(wait.alert_with(Role::Officer, "seal the epoch, or abort it"));
+            let wait = StateReason::new(reasons::reserves_ready_to_seal());
+            return Next::Wait(wait.alert(Role::Officer));
         }
         let Some(Comparisons { last, .. }) = &self.comparisons else {
-            let wait = StateReason::new("nothing compares the wallets with their chains");
-            let action = "set `reconciliation` in the server's configuration";
-            return Next::Wait(wait.alert_with(Role::Administrator, action));
+            let wait = StateReason::new(reasons::reserves_need_reconciliation());
+            return Next::Wait(wait.alert(Role::Administrator));
         };
         let compared = last.times();
         let has_no_node =
             |network: &&Network| !compared.contains_key(&reconciliation::Item::Chain(**network));
         if let Some(network) = uncounted.iter().find(has_no_node) {
-            let wait =
-                self.wait(format!("no node of {network} is configured"), COMPARISON_CHECK_INTERVAL);
-            let action = "connect one, or let an officer seal the proof without its wallets";
-            return Next::Wait(wait.alert_with(Role::Administrator, action));
+            let wait = self.wait(reasons::reserves_need_node(*network), COMPARISON_CHECK_INTERVAL);
+            return Next::Wait(wait.alert(Role::Administrator));
         }
-        let names: Vec<_> = uncounted.iter().map(ToString::to_string).collect();
-        let reason = format!("wallets are being compared with {}", names.join(", "));
+        let reason = reasons::reserves_awaiting_reconciliation(uncounted.iter().copied().collect());
         Next::Wait(self.wait(reason, COMPARISON_CHECK_INTERVAL))
     }
 
@@ -280,19 +276,17 @@ impl Epochs {
         let wallets: Vec<_> = not_asked_yet.take(MAX_PARALLEL_KEYS).copied().collect();
         if wallets.is_empty() {
             let Some(reason) = std::mem::take(progress).reason else { return Ok(Next::Continue) };
-            let reason =
-                format!("the keys of {} wallets have not signed ({reason})", unsigned.len());
-            let action = "restore their signers, or seal the epoch without these wallets";
-            return Ok(Next::Wait(
-                self.wait(reason, SIGNING_RETRY_INTERVAL).alert_with(Role::Officer, action),
-            ));
+            let reason = reasons::reserves_awaiting_signatures(unsigned.len(), reason);
+            return Ok(Next::Wait(self.wait(reason, SIGNING_RETRY_INTERVAL).alert(Role::Officer)));
         }
         let signing: Vec<_> = wallets.iter().map(|wallet| self.sign_one(epoch, *wallet)).collect();
         for (wallet, signed) in wallets.iter().zip(join_all(signing).await) {
             match signed {
                 Ok(()) => {}
                 Err(Stop::Wait(reason) | Stop::Cosigners(reason)) => {
-                    progress.reason.get_or_insert(format!("wallet {wallet}: {reason}"));
+                    progress
+                        .reason
+                        .get_or_insert_with(|| reasons::wallet_cannot_sign(*wallet, reason));
                 }
                 Err(Stop::Error(error)) => return Err(error),
             }
@@ -316,7 +310,7 @@ impl Epochs {
         });
         // Without a result, the epoch was closed meanwhile.
         let Some((network, active, text)) = loaded else { return Ok(()) };
-        let active = active.map_err(wait)?;
+        let active = active.map_err(|refusal| Stop::Wait(refusal.reason))?;
         let key = active.plan.key;
         let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
         let work = SessionPurpose::Reserves { key, epoch };

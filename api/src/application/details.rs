@@ -189,9 +189,8 @@ const UNUSABLE_KEYS: ComputedField = ComputedField {
         let unusable_keys = application.0.parts.signers.unusable_keys().into_iter();
         let keys_of_signer =
             unusable_keys.filter(|((signer, _), _)| row.text("signer") == signer.to_string());
-        let keys = keys_of_signer.map(
-            |((_, key), reason)| json!({ "key": key, "reason": presenter.view(&reason.into()) }),
-        );
+        let keys = keys_of_signer
+            .map(|((_, key), reason)| json!({ "key": key, "reason": presenter.view(&reason) }));
         Ok(keys.collect())
     },
 };

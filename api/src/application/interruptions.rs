@@ -75,7 +75,7 @@ impl Application {
 
     fn unsigned_log(&self) -> Option<Interruption> {
         let is_first = self.checkpoints().published().is_none();
-        let trouble = self.checkpoints().health().trouble.map(Into::into);
+        let trouble = self.checkpoints().health().trouble;
         let cause = trouble.or_else(|| is_first.then(reasons::first_checkpoint_pending))?;
         let reason = reasons::interrupted_by_missing_witnesses(cause);
         let covers = FreezeScope::Everything.to_string();

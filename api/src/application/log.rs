@@ -182,7 +182,7 @@ impl Application {
     /// Returns the newest checkpoint that enough witnesses have cosigned.
     pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, Failure> {
         self.checkpoints().published().ok_or_else(|| {
-            let reason = self.checkpoints().health().trouble.map(Into::into);
+            let reason = self.checkpoints().health().trouble;
             let reason = reason.unwrap_or_else(reasons::first_checkpoint_pending);
             Failure::Unavailable(format!("there is no checkpoint yet: {reason}"))
         })
@@ -198,10 +198,10 @@ impl Application {
         let age_s = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         let cosigned_by = checkpoint.cosigners.iter().map(|cosigner| cosigner.name.to_string());
         let response = |(name, at)| views::LastWitnessResponse { name, age_s: age_s(at) };
-        let silent = health.silent.into_iter().map(|(name, reason)| views::SilentWitness {
-            name,
-            reason: presenter.view(&reason.into()),
-        });
+        let silent = health
+            .silent
+            .into_iter()
+            .map(|(name, reason)| views::SilentWitness { name, reason: presenter.view(&reason) });
         Ok(views::Checkpoint {
             origin: checkpoint.origin.clone(),
             size: checkpoint.head.size,
@@ -211,13 +211,16 @@ impl Application {
             cosigned_by: cosigned_by.collect(),
             responses: health.cosigned_at.into_iter().map(response).collect(),
             silent: silent.collect(),
-            trouble: health.trouble.map(|reason| presenter.view(&reason.into())),
+            trouble: health.trouble.map(|reason| presenter.view(&reason)),
         })
     }
 
     /// Returns the witnesses, and how many of them must cosign a checkpoint (C2SP tlog-policy).
     pub fn witness_policy(&self) -> Result<String, Failure> {
-        let policy = self.checkpoints().policy().map_err(Failure::Unavailable)?;
+        let policy = self
+            .checkpoints()
+            .policy()
+            .map_err(|reason| Failure::Unavailable(reason.to_string()))?;
         Ok(policy.text())
     }
 

@@ -192,7 +192,7 @@ impl Application {
         let presenter = self.presenter(caller).await;
         let (fee, fee_unknown_reason) = match estimate {
             FeeEstimate::Planned(fee) => (Some(fee), None),
-            FeeEstimate::Unknown(reason) => (None, Some(presenter.view(&reason.into()))),
+            FeeEstimate::Unknown(reason) => (None, Some(presenter.view(&reason))),
         };
         let mut preview = views::TransferPreview {
             code: None,

@@ -7,10 +7,13 @@
 //! participant.
 
 use super::{Ceremonies, drive::NewShares, next::Stop};
-use crate::worker::{Next, StepError};
+use crate::{
+    reasons,
+    worker::{Next, StepError},
+};
 use std::time::Duration;
 use strongroom_domain::{
-    Actor, Command, KeyId, SignerId,
+    Actor, Command, KeyId, Reason, SignerId,
     key::{Quarantined, ShareChange},
     protocol::SessionPurpose,
 };
@@ -51,12 +54,9 @@ impl Ceremonies {
         let epoch = change.epoch;
         let shares = NewShares { key, epoch, work: SessionPurpose::Change { key, epoch } };
         let result = match self.rounds(shares, &signers).await {
-            Err(Stop::Wait(reason)) if started.elapsed() >= participant_timeout => {
-                let reason = format!(
-                    "waited {} s: {reason}. Every participant must take part: repair the one that is \
-                     named here and request the change again, or request one that drops it",
-                    participant_timeout.as_secs()
-                );
+            Err(Stop::Wait(obstacles)) if started.elapsed() >= participant_timeout => {
+                let reason =
+                    reasons::key_change_timed_out(participant_timeout, obstacles.into_reason());
                 self.fail_change(key, reason, None).await
             }
             Err(Stop::Restart(reason)) if tries.count >= MAX_TRIES => {
@@ -66,7 +66,7 @@ impl Ceremonies {
                 tries.count = tries.count.saturating_add(1);
                 // Begins again after a delay, because a signer may be restarting.
                 let retried = self.retry_change(key, change, reason.clone()).await;
-                retried.and(Err(Stop::Wait(reason)))
+                retried.and(Err(Stop::wait(reason)))
             }
             Err(Stop::Fail { reason, culprit }) => self.fail_change(key, reason, culprit).await,
             other => other,
@@ -90,9 +90,9 @@ impl Ceremonies {
         &self,
         key: KeyId,
         change: &ShareChange,
-        reason: String,
+        reason: Reason,
     ) -> Result<(), Stop> {
-        tracing::warn!(%key, epoch = change.epoch, reason, "retrying a change of shares");
+        tracing::warn!(%key, epoch = change.epoch, %reason, "retrying a change of shares");
         let joining_signer = change.request.joining.map(|joining| joining.signer);
         let participants = change.participants.values().copied();
         let possible_helpers: Vec<_> =
@@ -101,7 +101,7 @@ impl Ceremonies {
         self.signers.failed(key, current_helpers, &current_helpers.iter().copied().collect());
         let helpers = self.signers.choose(key, &possible_helpers, current_helpers.len());
         let helpers = helpers.unwrap_or_else(|| current_helpers.clone());
-        let command = Command::RetryKeyChange { key, helpers, reason: reason.into() };
+        let command = Command::RetryKeyChange { key, helpers, reason: reason.truncated_for_log() };
         self.record(command, Actor::Worker).await
     }
 
@@ -110,13 +110,14 @@ impl Ceremonies {
     async fn fail_change(
         &self,
         key: KeyId,
-        reason: String,
+        reason: Reason,
         culprit: Option<SignerId>,
     ) -> Result<(), Stop> {
-        tracing::error!(%key, reason, ?culprit, "a change of shares failed");
+        tracing::error!(%key, %reason, ?culprit, "a change of shares failed");
+        let reason = reason.truncated_for_log();
         // Quarantines the key first, because nothing repeats that once the change has failed.
         if culprit.is_some() {
-            let quarantined = Quarantined { reason: reason.clone().into(), culprit };
+            let quarantined = Quarantined { reason: reason.clone(), culprit };
             let command = Command::QuarantineKey { key, quarantined };
             // `Wait` means that the key is already quarantined.
             match self.record(command, Actor::Worker).await {
@@ -124,6 +125,6 @@ impl Ceremonies {
                 Err(stop) => return Err(stop),
             }
         }
-        self.record(Command::FailKeyChange { key, reason: reason.into() }, Actor::Worker).await
+        self.record(Command::FailKeyChange { key, reason }, Actor::Worker).await
     }
 }

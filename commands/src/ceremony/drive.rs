@@ -10,14 +10,14 @@ use super::{
     next::{Stop, by_receiver, more_severe, stop_after_response},
 };
 use crate::{
-    CommandError, Request,
+    CommandError, Request, reasons,
     signers::SignerCallError,
     worker::{Next, StepError},
 };
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Actor, Bytes, Command, ErrorCode, KeyId, Refusal, SignerId,
+    Actor, Bytes, Command, ErrorCode, KeyId, Reason, Refusal, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
     protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse},
 };
@@ -50,14 +50,12 @@ impl Ceremonies {
                 self.fail(key, reason).await
             }
             Err(Stop::Fail { reason, culprit: Some(id) }) => {
-                self.fail(key, format!("{reason} (signer {id} is to blame)")).await
+                self.fail(key, reasons::ceremony_culprit_identified(id, reason)).await
             }
             other => other,
         };
         match result.map_err(Stop::into_error) {
-            Err(StepError::Unavailable(reason)) => {
-                self.signers.missing(reason.to_string(), &signers)
-            }
+            Err(StepError::Unavailable(reason)) => self.signers.missing(reason, &signers),
             result => result.map(|()| Next::Continue),
         }
     }
@@ -65,14 +63,18 @@ impl Ceremonies {
     pub(super) async fn record(&self, command: Command, actor: Actor) -> Result<(), Stop> {
         match self.bus.execute(Request::new(command, actor)).await {
             Ok(_) => Ok(()),
-            Err(CommandError::Refused(refusal)) => Err(stop_after_refusal(&refusal)),
+            Err(CommandError::Refused(refusal)) => Err(stop_after_refusal(refusal)),
             Err(error) => Err(Stop::Error(error.into())),
         }
     }
 
-    async fn fail(&self, key: KeyId, reason: String) -> Result<(), Stop> {
-        tracing::error!(%key, reason, "a key ceremony failed");
-        self.record(Command::FailCeremony { key, reason: reason.into() }, Actor::Worker).await
+    async fn fail(&self, key: KeyId, reason: Reason) -> Result<(), Stop> {
+        tracing::error!(%key, %reason, "a key ceremony failed");
+        self.record(
+            Command::FailCeremony { key, reason: reason.truncated_for_log() },
+            Actor::Worker,
+        )
+        .await
     }
 
     /// Sends a request to a signer. Before that, waits until the signer has read the whole log and until
@@ -85,13 +87,25 @@ impl Ceremonies {
         request: SignerRequest,
     ) -> Result<SignerResponse, Stop> {
         if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
-            return Err(Stop::Wait("the key's ceremony is over".to_owned()));
+            return Err(Stop::wait(reasons::ceremony_no_longer_running()));
         }
         let at_least = self.checkpoints.wait_for_witnessed_head(key).await;
-        let at_least = at_least.map_err(|error| Stop::Wait(error.to_string()))?;
-        self.signers.request(signer, &request, at_least).await.map_err(|error| {
-            let is_malformed = matches!(error, SignerCallError::Malformed { .. });
-            if is_malformed { Stop::fail(error.to_string()) } else { Stop::Wait(error.to_string()) }
+        let at_least = at_least.map_err(|error| {
+            // The error's own reason isn't in the domain's catalog, so it can't go into the log.
+            let silent = self.checkpoints.health().silent.into_keys().collect();
+            Stop::wait(
+                reasons::ceremony_awaits_witnesses(error.position, silent)
+                    .with_diagnostic(error.reason),
+            )
+        })?;
+        self.signers.request(signer, &request, at_least).await.map_err(|error| match error {
+            SignerCallError::Malformed { .. } => Stop::fail(error.reason()),
+            SignerCallError::Unreachable { .. } | SignerCallError::Lost { .. } => {
+                Stop::wait_for(signer)
+            }
+            SignerCallError::Unknown { .. }
+            | SignerCallError::NeedsOfflineSession { .. }
+            | SignerCallError::OtherLog { .. } => Stop::wait(error.reason()),
         })
     }
 
@@ -117,7 +131,7 @@ impl Ceremonies {
             }
             private_messages = by_receiver(messages_by_sender);
         }
-        Err(Stop::fail(format!("there are more than {MAX_ROUNDS} rounds")))
+        Err(Stop::fail(reasons::ceremony_exceeded_rounds(MAX_ROUNDS)))
     }
 
     /// Runs one round. Records the broadcasts in the log and returns the encrypted messages by
@@ -192,7 +206,7 @@ impl Ceremonies {
             (SessionPurpose::Change { .. }, SignerResponse::Refused(refusal))
                 if refusal.code == ErrorCode::SignerKey =>
             {
-                return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
+                return Err(Stop::wait(reasons::signer_problem(signer, refusal.reason)));
             }
             (_, other) => return Err(stop_after_response(signer, other)),
         };
@@ -204,11 +218,11 @@ impl Ceremonies {
 
 /// Decides how the ceremony goes on after the domain has refused a command.
 #[expect(clippy::wildcard_enum_match_arm, reason = "waiting helps against no other rule")]
-fn stop_after_refusal(refusal: &Refusal) -> Stop {
+fn stop_after_refusal(refusal: Refusal) -> Stop {
     match refusal.code {
         // The ceremony is over, or another try has begun. The job's next step reads the new state.
-        ErrorCode::KeyState => Stop::Wait(refusal.to_string()),
-        ErrorCode::CeremonyDisagreement => Stop::Restart(refusal.to_string()),
-        _ => Stop::fail(refusal.to_string()),
+        ErrorCode::KeyState => Stop::wait(refusal.reason),
+        ErrorCode::CeremonyDisagreement => Stop::Restart(refusal.reason),
+        _ => Stop::fail(refusal.reason),
     }
 }

@@ -2,10 +2,10 @@
 //! by itself, such as a signer that lags behind. If a restarted signer has lost its part of the protocol's state, a
 //! change of shares begins again, and the ceremony of a new key fails. Any other unexpected response fails both.
 
-use crate::{signers::wants_checkpoint, worker::StepError};
+use crate::{reasons, signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    ErrorCode, SignerId,
+    ErrorCode, Reason, SignerId,
     key::{Key, KeyScheme},
     protocol::{PrivateMessage, SignerResponse},
 };
@@ -39,28 +39,55 @@ pub fn step(key: &Key) -> Step {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Stop {
     /// Try again after a delay.
-    Wait(String),
+    Wait(Obstacles),
     /// A signer has lost its state in a restart, so only a new try with all rounds can succeed.
-    Restart(String),
+    Restart(Reason),
     Fail {
-        reason: String,
+        reason: Reason,
         /// The signer that provably cheated.
         culprit: Option<SignerId>,
     },
     Error(StepError),
 }
 
+/// Everything that a round waits for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Obstacles {
+    /// The participants that are slow or disconnected. The job `signers` reports why.
+    unresponsive: Vec<SignerId>,
+    others: Vec<Reason>,
+}
+
+impl Obstacles {
+    pub(super) fn into_reason(self) -> Reason {
+        let Self { unresponsive, others: mut all } = self;
+        // Missing cosignatures hold up every participant in the same way.
+        all.dedup();
+        if !unresponsive.is_empty() {
+            all.insert(0, reasons::awaiting_participants(unresponsive));
+        }
+        <[Reason; 1]>::try_from(all).map_or_else(reasons::ceremony_blocked, |[only]| only)
+    }
+}
+
 impl Stop {
-    pub(super) fn fail(reason: impl Into<String>) -> Self {
-        Self::Fail { reason: reason.into(), culprit: None }
+    pub(super) fn wait(reason: Reason) -> Self {
+        Self::Wait(Obstacles { unresponsive: Vec::new(), others: vec![reason] })
+    }
+
+    pub(super) fn wait_for(signer: SignerId) -> Self {
+        Self::Wait(Obstacles { unresponsive: vec![signer], others: Vec::new() })
+    }
+
+    pub(super) const fn fail(reason: Reason) -> Self {
+        Self::Fail { reason, culprit: None }
     }
 
     /// The error with which a step ends that didn't advance.
     pub(super) fn into_error(self) -> StepError {
         match self {
-            Self::Wait(reason) | Self::Restart(reason) | Self::Fail { reason, .. } => {
-                StepError::Unavailable(reason.into())
-            }
+            Self::Wait(obstacles) => StepError::Unavailable(obstacles.into_reason()),
+            Self::Restart(reason) | Self::Fail { reason, .. } => StepError::Unavailable(reason),
             Self::Error(error) => error,
         }
     }
@@ -80,7 +107,11 @@ impl Stop {
 /// Returns the more severe one. Joins two reasons to wait, so that users see every missing participant.
 pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
     match (first, second) {
-        (Some(Stop::Wait(first)), Stop::Wait(second)) => Stop::Wait(format!("{first}; {second}")),
+        (Some(Stop::Wait(mut first)), Stop::Wait(second)) => {
+            first.unresponsive.extend(second.unresponsive);
+            first.others.extend(second.others);
+            Stop::Wait(first)
+        }
         (Some(first), second) if first.severity() >= second.severity() => first,
         (_, second) => second,
     }
@@ -91,20 +122,23 @@ pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
 pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) -> Stop {
     match response {
         SignerResponse::Refused(refusal) => {
-            let reason = format!("signer {signer}: {refusal}");
+            let reason = reasons::signer_problem(signer, refusal.reason);
             if ends_by_itself(refusal.code) {
-                Stop::Wait(reason)
+                Stop::wait(reason)
             } else if refusal.code == ErrorCode::SignerProtocol {
                 Stop::Restart(reason)
             } else {
                 Stop::fail(reason)
             }
         }
-        SignerResponse::Unavailable { reason } => Stop::Wait(format!("signer {signer}: {reason}")),
+        SignerResponse::Unavailable { reason } => Stop::wait(reasons::signer_problem(
+            signer,
+            reasons::signer_reports_unavailable().with_diagnostic(reason),
+        )),
         SignerResponse::Corrupt { reason, culprit } => {
-            Stop::Fail { reason: format!("signer {signer}: {reason}"), culprit }
+            Stop::Fail { reason: reasons::signer_problem(signer, reason), culprit }
         }
-        _ => Stop::fail(format!("signer {signer} sent a response that doesn't fit the request")),
+        _ => Stop::fail(reasons::signer_responded_unexpectedly(signer)),
     }
 }
 

@@ -3,6 +3,7 @@
 //! signer has refused a request because it wants more or newer cosignatures, only later ones count.
 
 use super::{CheckpointStore, CosignedCheckpoint, history::History};
+use crate::PortError;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, PoisonError},
@@ -94,7 +95,7 @@ impl CheckpointCache {
         &self,
         earlier: &[Arc<CosignedCheckpoint>],
         keeper: &dyn CheckpointStore,
-    ) -> Result<(), String> {
+    ) -> Result<(), PortError> {
         let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
         keeper.keep_earlier(&texts)?;
         let last_time = earlier.last().map(|checkpoint| checkpoint.since);

@@ -1,11 +1,12 @@
 //! How well publishing checkpoints works, for metrics and humans.
 
+use crate::reasons;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
     sync::{Mutex, PoisonError},
     time::SystemTime,
 };
+use strongroom_domain::Reason;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Health {
@@ -14,29 +15,28 @@ pub struct Health {
     /// Rounds with too few cosignatures.
     pub failed: u64,
     /// Why the last round failed, or else why its checkpoint isn't on disk. `None` if both worked.
-    pub trouble: Option<String>,
+    pub trouble: Option<Reason>,
     /// Why the newest checkpoint isn't on disk. It is kept apart, because a successful round doesn't end it.
-    write_error: Option<String>,
+    write_error: Option<Reason>,
     /// Witnesses that didn't cosign last time, and why.
-    pub silent: BTreeMap<String, String>,
+    pub silent: BTreeMap<String, Reason>,
     /// The silent witnesses that have another history of this log.
     pub forks: BTreeSet<String>,
     /// When each witness last cosigned, since the start.
     pub cosigned_at: BTreeMap<String, SystemTime>,
 }
 
-/// Describes what is missing, such as `2 of 3 cosignatures; witness.example: connection
-/// refused`.
+/// Explains why a checkpoint has only `count` cosignatures.
 pub(super) fn describe_missing(
     count: usize,
     needed: usize,
-    silent: &BTreeMap<String, String>,
-) -> String {
-    let mut text = format!("{count} of {needed} cosignatures");
-    for (name, reason) in silent {
-        let _ = write!(text, "; {name}: {reason}");
+    silent: &BTreeMap<String, Reason>,
+) -> Reason {
+    if silent.is_empty() {
+        return reasons::awaiting_cosignatures(count, needed);
     }
-    text
+    let witnesses = silent.iter().map(|(name, cause)| reasons::witness_not_cosigning(name, cause));
+    reasons::cosignatures_missing(count, needed, witnesses.collect())
 }
 
 #[derive(Default)]
@@ -50,7 +50,7 @@ impl SharedHealth {
     }
 
     /// Records why the newest checkpoint can't be written, or that it was.
-    pub(super) fn set_write_error(&self, reason: Option<String>) {
+    pub(super) fn set_write_error(&self, reason: Option<Reason>) {
         self.update(|health| health.write_error = reason);
     }
 
@@ -63,18 +63,18 @@ impl SharedHealth {
         });
     }
 
-    pub(super) fn failed(&self, reason: &str) {
+    pub(super) fn failed(&self, reason: &Reason) {
         self.update(|health| health.failed = health.failed.saturating_add(1));
         self.troubled(reason);
     }
 
     /// Records a problem that prevents rounds, or made one fail.
-    pub(super) fn troubled(&self, reason: &str) {
+    pub(super) fn troubled(&self, reason: &Reason) {
         self.update(|health| {
-            if health.trouble.as_deref() != Some(reason) {
-                tracing::warn!(reason, "no checkpoint has enough cosignatures");
-                health.trouble = Some(reason.to_owned());
+            if health.trouble.as_ref() != Some(reason) {
+                tracing::warn!(%reason, "no checkpoint has enough cosignatures");
             }
+            health.trouble = Some(reason.clone());
         });
     }
 
@@ -96,9 +96,9 @@ impl SharedHealth {
     }
 
     /// Records why a witness didn't cosign, and whether it has another history of this log.
-    pub(super) fn silent(&self, witness: &str, reason: &str, is_fork: bool) {
+    pub(super) fn silent(&self, witness: &str, reason: &Reason, is_fork: bool) {
         self.update(|health| {
-            health.silent.insert(witness.to_owned(), reason.to_owned());
+            health.silent.insert(witness.to_owned(), reason.clone());
             if is_fork {
                 health.forks.insert(witness.to_owned());
             } else {

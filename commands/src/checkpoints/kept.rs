@@ -4,6 +4,7 @@
 use super::{CosignedCheckpoint, Policy};
 use crate::Bus;
 use std::time::{Duration, UNIX_EPOCH};
+use strongroom_domain::Reason;
 use strongroom_store::{ReadError, tree_head};
 
 /// Why the server refuses to serve the log.
@@ -13,7 +14,7 @@ pub enum LogRollbackError {
         "the saved checkpoint doesn't belong to this log ({0}). It was altered, or is another \
          log's: restore it from the backup of the data directory"
     )]
-    Corrupt(String),
+    Corrupt(Reason),
     #[error(
         "this log ends at entry {end}, but its witnesses have cosigned {cosigned} entries: it is a \
          restored older copy, and is not served. Nothing is lost while one signer lives: get the \

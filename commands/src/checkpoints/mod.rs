@@ -28,7 +28,7 @@ use self::{
     publish::{Item, Publisher},
     round::TrackedWitness,
 };
-use crate::{Bus, worker::Worker};
+use crate::{Bus, reasons, worker::Worker};
 use std::{
     sync::{
         Arc,
@@ -36,7 +36,7 @@ use std::{
     },
     time::Duration,
 };
-use strongroom_domain::{KeyId, governance::ActiveGovernance};
+use strongroom_domain::{KeyId, Reason, governance::ActiveGovernance};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, timeout},
@@ -75,10 +75,16 @@ pub struct CheckpointParts {
 
 /// Too few witnesses have cosigned an entry, or not recently enough. Try again later.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("entry {position} is not covered by a checkpoint with enough cosignatures yet: {reason}")]
+#[error("{}", Reason::from(self.clone()))]
 pub struct NotWitnessed {
     pub position: u64,
-    pub reason: String,
+    pub reason: Reason,
+}
+
+impl From<NotWitnessed> for Reason {
+    fn from(NotWitnessed { position, reason }: NotWitnessed) -> Self {
+        reasons::entry_not_witnessed(position, reason)
+    }
 }
 
 /// Waits for checkpoints that the job publishes. Clones share the job.
@@ -142,7 +148,7 @@ impl Checkpoints {
         let shared = &self.0;
         let requirements = shared.bus.read(|state| {
             let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
-            Ok::<_, String>((
+            Ok::<_, Reason>((
                 governance.cosignatures(common_witnesses),
                 governance.witnessing.max_age_s,
             ))
@@ -182,19 +188,14 @@ impl Checkpoints {
     pub async fn publish(&self, position: u64) -> Result<Arc<CosignedCheckpoint>, NotWitnessed> {
         let shared = &self.0;
         let Some(origin) = shared.origin() else {
-            return Err(NotWitnessed {
-                position,
-                reason: "the log is not initialized yet".to_owned(),
-            });
+            return Err(NotWitnessed { position, reason: reasons::log_not_initialized() });
         };
         let covers = |kept: &Option<Arc<CosignedCheckpoint>>| {
             kept.as_ref().is_some_and(|kept| kept.origin == origin && kept.head.size >= position)
         };
         let reached = shared.reach(position, shared.on_disk.subscribe(), covers).await?;
         let published = self.published().filter(|_| reached);
-        published.ok_or_else(|| {
-            shared.not_witnessed(position, "witnesses are still being asked".to_owned())
-        })
+        published.ok_or_else(|| shared.not_witnessed(position, reasons::checkpoint_round_running()))
     }
 
     /// The newest checkpoint on disk.
@@ -219,7 +220,7 @@ impl Checkpoints {
         self.0.health.now()
     }
 
-    pub fn policy(&self) -> Result<Arc<Policy>, String> {
+    pub fn policy(&self) -> Result<Arc<Policy>, Reason> {
         self.0.policy()
     }
 }
@@ -230,7 +231,7 @@ impl Shared {
         self.bus.read(|state| state.governance.in_force().ok().map(ActiveGovernance::origin))
     }
 
-    fn policy(&self) -> Result<Arc<Policy>, String> {
+    fn policy(&self) -> Result<Arc<Policy>, Reason> {
         Policy::current(&self.bus).map(Arc::new)
     }
 
@@ -252,7 +253,7 @@ impl Shared {
     ) -> Result<bool, NotWitnessed> {
         let end = self.bus.log().head().position.get();
         if position > end {
-            return Err(NotWitnessed { position, reason: format!("the log ends at {end}") });
+            return Err(NotWitnessed { position, reason: reasons::position_past_log_end(end) });
         }
         self.wanted_position.fetch_max(position, Ordering::Relaxed);
         if !is_enough(&updates.borrow()) {
@@ -268,7 +269,7 @@ impl Shared {
         let _ = self.requests.send(item);
     }
 
-    fn not_witnessed(&self, position: u64, reason: String) -> NotWitnessed {
+    fn not_witnessed(&self, position: u64, reason: Reason) -> NotWitnessed {
         NotWitnessed { position, reason: self.health.now().trouble.unwrap_or(reason) }
     }
 }

@@ -1,9 +1,9 @@
 //! Decides which checkpoints count, by the signers and witnesses that the governance configuration names. The [`Policy`] here is only
 //! about witnesses. It is not the institution's policy for transfers.
 
-use crate::Bus;
-use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
-use strongroom_domain::governance::ActiveGovernance;
+use crate::{Bus, reasons};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::SystemTime};
+use strongroom_domain::{Reason, governance::ActiveGovernance};
 use strongroom_eventlog::{
     Checkpoint, Cosigner, LogVerifier, Note, NoteSignature, TreeHead, WitnessPolicy,
 };
@@ -23,7 +23,7 @@ impl Policy {
     /// The current governance configuration's policy: more than half of the enrolled signers and outside witnesses
     /// must have cosigned, including a signer. So any two checkpoints have a witness in common, and an honest one cosigns only
     /// one history of the log. Each key has its own number in addition.
-    pub fn new(governance: &ActiveGovernance) -> Result<Self, String> {
+    pub fn new(governance: &ActiveGovernance) -> Result<Self, Reason> {
         let log = governance.log_verifier().map_err(|refusal| refusal.reason)?;
         let witnesses = governance.witness_policy().map_err(|refusal| refusal.reason)?;
         Ok(Self {
@@ -36,7 +36,7 @@ impl Policy {
         })
     }
 
-    pub(super) fn current(bus: &Bus) -> Result<Self, String> {
+    pub(super) fn current(bus: &Bus) -> Result<Self, Reason> {
         bus.read(|state| Self::new(state.governance.in_force().map_err(|refusal| refusal.reason)?))
     }
 
@@ -54,19 +54,18 @@ impl Policy {
     }
 
     /// Verifies that the log signed the checkpoint and enough witnesses cosigned it.
-    pub fn count(&self, text: &str) -> Result<CosignedCheckpoint, String> {
+    pub fn count(&self, text: &str) -> Result<CosignedCheckpoint, Reason> {
         self.verify(&parse(text)?)
     }
 
     /// Returns the head of a checkpoint that the log signed with both keys, whether or not
     /// witnesses cosigned it.
-    pub(super) fn signed(&self, text: &str) -> Result<TreeHead, String> {
-        Ok(self.log.verify(&parse(text)?).map_err(|error| error.to_string())?.head())
+    pub(super) fn signed(&self, text: &str) -> Result<TreeHead, Reason> {
+        Ok(self.log.verify(&parse(text)?).map_err(invalid_checkpoint)?.head())
     }
 
-    fn verify(&self, note: &Note) -> Result<CosignedCheckpoint, String> {
-        let verified =
-            self.witnesses.witnessed_checkpoint(note).map_err(|error| error.to_string())?;
+    fn verify(&self, note: &Note) -> Result<CosignedCheckpoint, Reason> {
+        let verified = self.witnesses.witnessed_checkpoint(note).map_err(invalid_checkpoint)?;
         Ok(CosignedCheckpoint {
             origin: verified.origin().to_owned(),
             head: verified.head(),
@@ -92,9 +91,9 @@ impl Policy {
     }
 
     /// Begins to collect cosignatures for a checkpoint that the log signed.
-    pub(super) fn begin(self: Arc<Self>, note: &str) -> Result<CosignatureCollector, String> {
+    pub(super) fn begin(self: Arc<Self>, note: &str) -> Result<CosignatureCollector, Reason> {
         let note = parse(note)?;
-        self.log.verify(&note).map_err(|error| error.to_string())?;
+        self.log.verify(&note).map_err(invalid_checkpoint)?;
         Ok(CosignatureCollector { policy: self, note, cosigners: BTreeSet::new() })
     }
 
@@ -107,8 +106,16 @@ impl Policy {
     }
 }
 
-fn parse(note: &str) -> Result<Note, String> {
-    note.parse::<Note>().map_err(|error| error.to_string())
+fn invalid_checkpoint(error: impl Display) -> Reason {
+    reasons::checkpoint_note_invalid().with_diagnostic(error)
+}
+
+fn invalid_cosignature(error: impl Display) -> Reason {
+    reasons::cosignature_invalid().with_diagnostic(error)
+}
+
+fn parse(note: &str) -> Result<Note, Reason> {
+    note.parse::<Note>().map_err(invalid_checkpoint)
 }
 
 /// A checkpoint, and its cosignatures that were verified so far.
@@ -121,29 +128,27 @@ pub(super) struct CosignatureCollector {
 impl CosignatureCollector {
     /// Verifies a witness's signature lines, and adds the newest one. Ignores lines of keys that
     /// the governance configuration doesn't name.
-    pub(super) fn add(&mut self, name: &str, lines: &str) -> Result<(), String> {
-        let lines = NoteSignature::parse_lines(lines).map_err(|error| error.to_string())?;
+    pub(super) fn add(&mut self, name: &str, lines: &str) -> Result<(), Reason> {
+        let lines = NoteSignature::parse_lines(lines).map_err(invalid_cosignature)?;
         let keys = self.policy.witnesses.witnesses().iter().map(strongroom_eventlog::Witness::key);
         let key = keys.into_iter().find(|key| key.name().as_str() == name);
-        let key = key.ok_or("the governance configuration names no such witness")?;
+        let key = key.ok_or_else(reasons::witness_not_in_governance)?;
         let mut newest = None;
         for line in lines.into_iter().filter(|line| key.is_named_by(line)) {
-            let time = key.verify(self.note.text(), &line).map_err(|error| error.to_string())?;
+            let time = key.verify(self.note.text(), &line).map_err(invalid_cosignature)?;
             if time == 0 {
-                return Err("its cosignature has no time".to_owned());
+                return Err(reasons::cosignature_lacks_timestamp());
             }
             if newest.as_ref().is_none_or(|(newest_time, _)| *newest_time < time) {
                 newest = Some((time, line));
             }
         }
-        let reason =
-            "its response has no signature of the key that the governance configuration names";
-        let (_, line) = newest.ok_or(reason)?;
+        let (_, line) = newest.ok_or_else(reasons::cosignature_key_mismatch)?;
         // Adds one line for each witness, because a note has limited room.
         if self.cosigners.contains(name) {
             return Ok(());
         }
-        self.note.add(line).map_err(|error| error.to_string())?;
+        self.note.add(line).map_err(invalid_cosignature)?;
         self.cosigners.insert(name.to_owned());
         Ok(())
     }
@@ -154,7 +159,7 @@ impl CosignatureCollector {
             return None;
         }
         let log_bug =
-            |reason: &String| tracing::error!(reason, "a bug: verified cosignatures don't count");
+            |reason: &Reason| tracing::error!(%reason, "a bug: verified cosignatures don't count");
         self.policy.verify(&self.note).inspect_err(log_bug).ok()
     }
 

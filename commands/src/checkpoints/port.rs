@@ -1,6 +1,7 @@
 //! The interfaces that publishing checkpoints needs: the log's private keys, witnesses, and a place for
 //! the newest checkpoint.
 
+use crate::PortError;
 use strongroom_eventlog::{Digest, LogVerifier, TreeHead};
 use strongroom_store::BoxFuture;
 
@@ -8,17 +9,17 @@ use strongroom_store::BoxFuture;
 pub trait CheckpointSigner: Send + Sync {
     /// Returns a checkpoint with both signatures of the log (C2SP tlog-checkpoint). `log` has the name
     /// and the public keys that are in force.
-    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String>;
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, PortError>;
 }
 
 /// Saves the newest checkpoint, by which a restart recognizes a restored older copy of the log.
 /// Blocks until it is durable.
 pub trait CheckpointStore: Send + Sync {
     /// Replaces the saved checkpoint. After a crash either the old or the new one is there.
-    fn keep(&self, checkpoint: &str) -> Result<(), String>;
+    fn keep(&self, checkpoint: &str) -> Result<(), PortError>;
 
     /// Replaces the saved earlier checkpoints. They only prove how old entries are.
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), String>;
+    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError>;
 }
 
 /// A request to a witness for a cosignature.

@@ -7,8 +7,11 @@
 //! prove to a signer that was away how old the entries are that it missed (see `history`).
 
 use super::{Shared, round};
-use crate::jobs::{blocking, gathering_time};
 use crate::worker::{Job, Next, StateReason, StepError, Wakeup, after};
+use crate::{
+    jobs::{blocking, gathering_time},
+    reasons,
+};
 use std::{
     fmt,
     sync::{Arc, atomic::Ordering},
@@ -104,7 +107,7 @@ impl Publisher {
         let since_last = last.unwrap_or(*started).elapsed();
         let asks_silent = since_last >= SILENT_INTERVAL && !health.now().silent.is_empty();
         if unwitnessed == 0 && !needs_cosignatures && !asks_silent {
-            return Ok(Next::Wait(StateReason::new("new entries")));
+            return Ok(Next::Wait(StateReason::new(reasons::awaiting_new_entries())));
         }
         // New entries wait for the next regular round, unless a caller needs one of them now, or
         // there are many.
@@ -114,7 +117,7 @@ impl Publisher {
         let delay = every.saturating_sub(since_last);
         if !needs_new_entry && unwitnessed < settings.entries && !delay.is_zero() {
             return Ok(Next::Wait(
-                StateReason::new("the next round").until(after(bus.now(), delay)),
+                StateReason::new(reasons::awaiting_next_run()).until(after(bus.now(), delay)),
             ));
         }
         // A round takes about as much processor time as a whole withdrawal. So on a busy log, more callers share it.
@@ -136,7 +139,7 @@ impl Publisher {
             }
             Err(reason) => {
                 health.failed(&reason);
-                Err(StepError::Unavailable(reason.into()))
+                Err(StepError::Unavailable(reason))
             }
         }
     }
@@ -151,9 +154,9 @@ impl Publisher {
         let keeper = Arc::clone(&self.0.keeper);
         let checkpoint = Arc::clone(&newest);
         if !is_saved && let Err(reason) = blocking(move || keeper.keep(&checkpoint.text)).await {
-            let reason = format!("the checkpoint can't be written: {reason}");
+            let reason = reasons::checkpoint_write_failed().with_diagnostic(reason);
             health.set_write_error(Some(reason.clone()));
-            return Err(StepError::Unavailable(reason.into()));
+            return Err(StepError::Unavailable(reason));
         }
         health.set_write_error(None);
         on_disk.send_replace(Some(newest));
@@ -162,7 +165,7 @@ impl Publisher {
             && let Err(reason) =
                 blocking(move || shared.checkpoint_cache.save(&earlier, &*shared.keeper)).await
         {
-            tracing::warn!(reason, "earlier checkpoints can't be written");
+            tracing::warn!(%reason, "earlier checkpoints can't be written");
         }
         Ok(Next::Done)
     }
@@ -170,21 +173,21 @@ impl Publisher {
     /// Waits until checkpoints work again, after a minute with an alert.
     fn report_trouble(&self) -> Next {
         let Some(reason) = self.0.health.now().trouble else { return Next::Done };
-        let action = "bring back the signers, witnesses or disk space that are missing \
-                      (docs/operate/problems.md)";
-        let wait = StateReason::new(format!("there is no new checkpoint: {reason}"))
+        let wait = StateReason::new(reasons::checkpoints_stalled(reason))
             .until(after(self.0.bus.now(), TROUBLE_INTERVAL));
-        Next::Wait(wait.alert_with(Role::Administrator, action).delayed(TROUBLE_ALERT_AFTER))
+        Next::Wait(wait.alert(Role::Administrator).delayed(TROUBLE_ALERT_AFTER))
     }
 
     /// Reports why a witness doesn't cosign. Raises an alert if it has another history of the log.
     fn report(&self, witness: &str) -> Result<Next, StepError> {
         let health = self.0.health.now();
         let Some(reason) = health.silent.get(witness) else { return Ok(Next::Done) };
+        let reason = reasons::witness_not_cosigning(witness, reason);
         if !health.forks.contains(witness) {
-            return Err(StepError::Unavailable(reason.clone().into()));
+            return Err(StepError::Unavailable(reason));
         }
-        let action = "find out which copy of the log is right (docs/operate/recovery.md)";
-        Ok(Next::Wait(StateReason::new(reason.clone()).alert_with(Role::Administrator, action)))
+        Ok(Next::Wait(
+            StateReason::new(reasons::log_copies_differ(reason)).alert(Role::Administrator),
+        ))
     }
 }

@@ -10,13 +10,14 @@ use super::{
     policy::{CosignatureCollector, Policy},
     publish::Item,
 };
-use crate::jobs::blocking;
+use crate::{jobs::blocking, reasons};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
+use strongroom_domain::Reason;
 use strongroom_eventlog::Digest;
 use strongroom_store::{consistency, tree_head};
 use tokio::{
@@ -42,13 +43,13 @@ impl TrackedWitness {
 
 /// Why a witness gave no cosignature.
 struct Silence {
-    reason: String,
+    reason: Reason,
     /// The witness has another history of this log.
     is_fork: bool,
 }
 
-impl From<String> for Silence {
-    fn from(reason: String) -> Self {
+impl From<Reason> for Silence {
+    fn from(reason: Reason) -> Self {
         Self { reason, is_fork: false }
     }
 }
@@ -63,29 +64,32 @@ struct Draft {
 }
 
 /// Runs one round for the log's head. Returns the size of the checkpoint, or why it doesn't count.
-pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64, String> {
+pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64, Reason> {
     let log = shared.bus.log();
     let size = log.head().position.get();
     // Keys must not sign the entry that replaces them, which may have come since the policy was read.
     if shared.origin().as_deref() != Some(policy.origin()) {
-        return Err("the log has just got new keys".to_owned());
+        return Err(reasons::log_keys_just_changed());
     }
     let head = tree_head(log.as_ref(), size).await;
-    let head = head.map_err(|error| format!("our own log: {error}"))?;
+    let head = head.map_err(|error| reasons::own_log_unreadable().with_diagnostic(error))?;
     let signer = Arc::clone(&shared.signer);
     let verifier = policy.log().clone();
-    let note = blocking(move || signer.sign(&verifier, head)).await?;
+    let note = blocking(move || signer.sign(&verifier, head)).await;
+    let note = note.map_err(|error| reasons::checkpoint_signing_failed().with_diagnostic(error))?;
     // From here on, drafts of earlier rounds are stale, and no further witness is asked to cosign
     // them.
     let round = shared.last_round.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-    let cosigned = policy.begin(&note).map_err(|reason| format!("our own checkpoint: {reason}"))?;
+    let cosigned = policy.begin(&note).map_err(reasons::own_checkpoint_invalid)?;
     let (posted, mut posts) = mpsc::unbounded_channel();
     let draft = Draft { shared: Arc::clone(shared), size, note, round };
     // Runs on after the first post, to add the cosignatures of slow witnesses.
     let collecting = tokio::spawn(draft.collect(cosigned, posted));
     match posts.recv().await {
         Some(()) => Ok(size),
-        None => Err(collecting.await.unwrap_or_else(|panic| panic.to_string())),
+        None => Err(collecting
+            .await
+            .unwrap_or_else(|panic| reasons::step_panicked().with_diagnostic(panic))),
     }
 }
 
@@ -96,7 +100,7 @@ impl Draft {
         self,
         mut cosigned: CosignatureCollector,
         posted: mpsc::UnboundedSender<()>,
-    ) -> String {
+    ) -> Reason {
         let shared = &self.shared;
         let names = cosigned.policy.names();
         shared.health.retain_witnesses(&names);
@@ -132,12 +136,12 @@ impl Draft {
     async fn ask(&self, name: &str) -> Result<String, Silence> {
         // A witness without an address counts as silent, so that users notice.
         let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
-        let no_address = || "the server's configuration has no address for it".to_owned();
-        let TrackedWitness { witness, last_size } = tracked.ok_or_else(no_address)?;
+        let TrackedWitness { witness, last_size } =
+            tracked.ok_or_else(reasons::witness_address_missing)?;
         // Waits until a slow witness has responded to the previous round.
         let mut last_size = last_size.lock().await;
         if self.shared.last_round.load(Ordering::Relaxed) != self.round {
-            return Err("a newer checkpoint has replaced this one".to_owned().into());
+            return Err(reasons::checkpoint_superseded().into());
         }
         let mut can_retry = true;
         loop {
@@ -158,27 +162,33 @@ impl Draft {
                 CosignOutcome::Conflict { size } => {
                     *last_size = size;
                     if !can_retry || size == old {
-                        return Err(format!("it says that it last cosigned size {size}").into());
+                        return Err(reasons::witness_size_conflict(size).into());
                     }
                     can_retry = false;
                 }
-                CosignOutcome::Unavailable(reason) | CosignOutcome::Refused(reason) => {
-                    return Err(reason.into());
+                CosignOutcome::Unavailable(message) => {
+                    return Err(reasons::witness_unavailable().with_diagnostic(message).into());
                 }
-                CosignOutcome::Fork(reason) => return Err(Silence { reason, is_fork: true }),
+                CosignOutcome::Refused(message) => {
+                    return Err(reasons::witness_refused().with_diagnostic(message).into());
+                }
+                CosignOutcome::Fork(message) => {
+                    let reason = reasons::witness_saw_fork().with_diagnostic(message);
+                    return Err(Silence { reason, is_fork: true });
+                }
             }
         }
     }
 
     /// Proves that the log's first `old` entries were not changed.
-    async fn proof(&self, old: u64) -> Result<Vec<Digest>, String> {
+    async fn proof(&self, old: u64) -> Result<Vec<Digest>, Reason> {
         if old == 0 || old == self.size {
             return Ok(Vec::new());
         }
         let log = self.shared.bus.log();
         let proof = timeout(READ_TIMEOUT, consistency(log.as_ref(), old, self.size)).await;
-        let proof = proof.map_err(|_late| "our own log does not respond".to_owned())?;
-        proof.map_err(|error| format!("our own log: {error}"))
+        let proof = proof.map_err(|_late| reasons::own_log_unresponsive())?;
+        proof.map_err(|error| reasons::own_log_unreadable().with_diagnostic(error))
     }
 
     /// Handles a witness that has cosigned more entries than the draft has. If our log doesn't have so many
@@ -186,12 +196,9 @@ impl Draft {
     fn witness_is_ahead(&self, cosigned: u64) -> Silence {
         let end = self.shared.bus.log().head().position.get();
         if cosigned <= end {
-            return format!("it has cosigned size {cosigned} already").into();
+            return reasons::witness_size_conflict(cosigned).into();
         }
-        let reason = format!(
-            "it has cosigned {cosigned} entries of this log, which ends at {end}: this log is an \
-             older copy"
-        );
+        let reason = reasons::witness_ahead_of_log(cosigned, end);
         Silence { reason, is_fork: true }
     }
 }

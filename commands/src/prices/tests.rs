@@ -15,12 +15,15 @@ fn a_file_holds_a_price_on_each_line() {
 #[test]
 fn an_error_names_the_incomplete_line() {
     let error = quotes(&format!("{LINE}\n{}", &LINE[..40])).unwrap_err();
-    assert!(error.starts_with("line 2: "), "{error}");
+    assert_eq!(error.line, 2);
     assert!(quotes("{\"asset\":1}").is_err());
 }
 
 #[tokio::test]
 async fn an_error_names_the_missing_file() {
-    let error = QuoteFile::new("/nowhere/prices".into()).read().await.unwrap_err();
-    assert!(error.starts_with("/nowhere/prices: "), "{error}");
+    let error = QuoteFile::new("/nowhere/prices".into()).quotes().await.unwrap_err();
+    assert!(
+        matches!(&error, QuoteFileError::Read { path, .. } if path.ends_with("nowhere/prices")),
+        "{error}"
+    );
 }

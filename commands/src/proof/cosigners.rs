@@ -6,8 +6,9 @@
 
 use super::{
     Proofs,
-    drive::{Stop, wait},
+    drive::{Stop, invalid},
 };
+use crate::reasons;
 use futures::future::join_all;
 use strongroom_chains::{
     Sender,
@@ -15,7 +16,7 @@ use strongroom_chains::{
     proof_of_possession::verify_cosigner,
 };
 use strongroom_domain::{
-    Bytes, Command, SignerId,
+    Bytes, Command, Reason, SignerId,
     key::{ActiveKey, CosignerProven, Proven},
     protocol::SessionPurpose,
 };
@@ -25,7 +26,7 @@ struct Responses<T> {
     /// The valid signatures, as `verify` returned them.
     signatures: Vec<T>,
     /// Why the first signer that failed gave no valid signature.
-    failure: Option<String>,
+    failure: Option<Reason>,
 }
 
 impl Proofs {
@@ -38,7 +39,7 @@ impl Proofs {
         active: &ActiveKey,
         text: &str,
     ) -> Result<(), Stop> {
-        let cosigner_set = CosignerSet::from_key(active).map_err(wait)?;
+        let cosigner_set = CosignerSet::from_key(active).map_err(invalid)?;
         let count = cosigner_set.descriptor.keys().len();
         let key = active.plan.key;
         if let Some(signatures) = all_signatures(active, count) {
@@ -53,13 +54,13 @@ impl Proofs {
         if all_signatures(&updated, count).is_some() {
             return Ok(());
         }
-        let missing: Vec<String> = (0..count)
+        let missing: Vec<_> = (0..count)
             .filter(|place| !updated.parts.contains_key(&number(*place)))
             .map(|place| cosigner_name(&cosigner_set, place))
             .collect();
-        let reason = format!("{} have not shown that they can sign", missing.join(", "));
+        let reason = reasons::awaiting_possession_proofs(missing);
         Err(match failure {
-            Some(failure) => wait(format!("{reason} ({failure})")),
+            Some(failure) => Stop::Wait(reasons::proof_signer_failed(reason, failure)),
             None => Stop::Cosigners(reason),
         })
     }
@@ -71,7 +72,7 @@ impl Proofs {
         active: &ActiveKey,
         cosigner_set: &CosignerSet,
         text: &str,
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<Reason>, Stop> {
         let missing: Vec<(SignerId, usize)> = cosigner_set
             .signers
             .iter()
@@ -84,9 +85,9 @@ impl Proofs {
         let key = active.plan.key;
         let epoch = active.epoch;
         let descriptor = &cosigner_set.descriptor;
-        let verify = |place: usize, signature: Bytes| -> Result<(u16, Bytes), String> {
+        let verify = |place: usize, signature: Bytes| -> Result<(u16, Bytes), Reason> {
             verify_cosigner(descriptor, place, epoch, text, &signature)
-                .map_err(|error| error.to_string())?;
+                .map_err(|error| reasons::partial_signature_rejected().with_diagnostic(error))?;
             Ok((number(place), signature))
         };
         let work = SessionPurpose::Proof { key, epoch };
@@ -106,25 +107,27 @@ impl Proofs {
         work: SessionPurpose,
         text: &str,
     ) -> Result<String, Stop> {
-        let unsigned = UnsignedTx::for_message(sender, text).map_err(wait)?;
-        let cosigner_set = CosignerSet::from_key(sender.key).map_err(wait)?;
+        let unsigned = UnsignedTx::for_message(sender, text).map_err(invalid)?;
+        let cosigner_set = CosignerSet::from_key(sender.key).map_err(invalid)?;
         let cosigners: Vec<_> =
             cosigner_set.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
-        let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, String> {
+        let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, Reason> {
             let partial =
                 PartialSignatures { place, signatures: signature.array().into_iter().collect() };
-            unsigned.check_partial(&partial).map_err(|error| error.to_string())?;
+            unsigned
+                .check_partial(&partial)
+                .map_err(|error| reasons::partial_signature_rejected().with_diagnostic(error))?;
             Ok(partial)
         };
         let responses = self.ask_signers(sender.key, work, &cosigners, verify).await?;
         let threshold = sender.key.plan.threshold;
         let count = responses.signatures.len();
         if count >= usize::from(threshold) {
-            return unsigned.combine_message(&responses.signatures).map_err(wait);
+            return unsigned.combine_message(&responses.signatures).map_err(invalid);
         }
-        let reason = format!("{threshold} of its cosigners must sign, and {count} signers did");
-        Err(wait(match responses.failure {
-            Some(failure) => format!("{reason} ({failure})"),
+        let reason = reasons::proof_lacks_cosigners(threshold, count);
+        Err(Stop::Wait(match responses.failure {
+            Some(failure) => reasons::proof_signer_failed(reason, failure),
             None => reason,
         }))
     }
@@ -136,17 +139,16 @@ impl Proofs {
         active: &ActiveKey,
         work: SessionPurpose,
         cosigners: &[(SignerId, usize)],
-        verify: impl Fn(usize, Bytes) -> Result<T, String>,
+        verify: impl Fn(usize, Bytes) -> Result<T, Reason>,
     ) -> Result<Responses<T>, Stop> {
-        let position =
-            self.checkpoints.wait_for_witnessed_head(active.plan.key).await.map_err(wait)?;
+        let position = self.checkpoints.wait_for_witnessed_head(active.plan.key).await?;
         let requests = cosigners.iter().map(|(signer, _)| self.sign_alone(*signer, work, position));
         let responses = join_all(requests.collect::<Vec<_>>()).await;
         let mut signatures = Vec::new();
         let mut failure = None;
         for ((signer, place), response) in cosigners.iter().zip(responses) {
-            let invalid = |error| format!("signer {signer}: {error}");
-            match response.and_then(|signature| verify(*place, signature).map_err(invalid)) {
+            let named = |error| reasons::signer_problem(*signer, error);
+            match response.and_then(|signature| verify(*place, signature).map_err(named)) {
                 Ok(verified) => signatures.push(verified),
                 Err(reason) => failure = failure.or(Some(reason)),
             }
@@ -165,10 +167,10 @@ fn all_signatures(active: &ActiveKey, count: usize) -> Option<Vec<Bytes>> {
     (0..count).map(|place| active.parts.get(&number(place)).cloned()).collect()
 }
 
-fn cosigner_name(cosigner_set: &CosignerSet, place: usize) -> String {
+fn cosigner_name(cosigner_set: &CosignerSet, place: usize) -> Reason {
     match (cosigner_set.name(place), cosigner_set.signer(place)) {
-        (Some(name), _) => format!("cosigner {name}"),
-        (None, Some(signer)) => format!("signer {signer}"),
-        (None, None) => format!("place {}", number(place)),
+        (Some(name), _) => reasons::external_cosigner(name),
+        (None, Some(signer)) => reasons::own_cosigner(signer),
+        (None, None) => reasons::unnamed_cosigner(number(place)),
     }
 }

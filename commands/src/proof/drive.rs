@@ -2,16 +2,18 @@
 
 use super::{Proofs, unproven_key};
 use crate::{
+    checkpoints::NotWitnessed,
+    reasons,
     signers::session::{SessionError, SigningSession, describe_failure},
     worker::{Job, Next, StateReason, StepError, Wakeup},
 };
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, time::Duration};
 use strongroom_chains::{
     Sender, SigningPayload, messages,
     proof_of_possession::{payload, verify_proof},
 };
 use strongroom_domain::{
-    Bytes, Command, KeyId, SignerId, Stream, approval_message,
+    Bytes, Command, KeyId, Reason, SignerId, Stream, approval_message,
     governance::Role,
     key::{ActiveKey, KeyScheme, Proven},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
@@ -21,15 +23,21 @@ use uuid::Uuid;
 /// Why there is no signature.
 pub(crate) enum Stop {
     /// Try again after a delay.
-    Wait(String),
+    Wait(Reason),
     /// Only cosigners without a signer process are missing, so users must act.
-    Cosigners(String),
+    Cosigners(Reason),
     Error(StepError),
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "an error to be mapped comes by value")]
-pub(crate) fn wait(reason: impl ToString) -> Stop {
-    Stop::Wait(reason.to_string())
+impl From<NotWitnessed> for Stop {
+    fn from(error: NotWitnessed) -> Self {
+        Self::Wait(error.into())
+    }
+}
+
+/// Retries after an error in building or verifying the proof.
+pub(super) fn invalid(error: impl Display) -> Stop {
+    Stop::Wait(reasons::proof_construction_failed().with_diagnostic(error))
 }
 
 impl Job for Proofs {
@@ -68,10 +76,10 @@ impl Job for Proofs {
         match self.try_once(&active).await {
             Ok(()) => Ok(Next::Continue),
             Err(Stop::Wait(reason)) => self.signers.missing(reason, &active.signers()),
-            Err(Stop::Cosigners(reason)) => {
-                let action = "let these cosigners sign the proof, and import their signatures";
-                Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
-            }
+            Err(Stop::Cosigners(reason)) => Ok(Next::Wait(
+                StateReason::new(reasons::proof_needs_external_cosigners(reason))
+                    .alert(Role::Initiator),
+            )),
             Err(Stop::Error(error)) => Err(error),
         }
     }
@@ -83,7 +91,7 @@ impl Proofs {
         let key = active.plan.key;
         let log =
             self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
-        let log = log.map_err(wait)?;
+        let log = log.map_err(|refusal| Stop::Wait(refusal.reason))?;
         let text =
             approval_message::proof_of_possession(log, key, active.epoch, active.proof_identity());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
@@ -95,7 +103,7 @@ impl Proofs {
         let payload = payload(protocol, epoch, &text);
         let verified = |signature: Bytes| -> Result<Vec<Bytes>, Stop> {
             let signatures = vec![signature];
-            verify_proof(active, epoch, &text, &signatures).map_err(wait)?;
+            verify_proof(active, epoch, &text, &signatures).map_err(invalid)?;
             Ok(signatures)
         };
         let signatures = self.sign(active, work, payload, verified).await?;
@@ -111,15 +119,16 @@ impl Proofs {
         work: SessionPurpose,
         text: &str,
     ) -> Result<String, Stop> {
-        let form = messages(sender.network).map_err(wait)?;
-        let message = form.message(sender, text).map_err(wait)?;
+        let form = messages(sender.network).map_err(invalid)?;
+        let message = form.message(sender, text).map_err(invalid)?;
         if sender.key.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.cosign_message(sender, work, text).await;
         }
         let assembled = |signature: Bytes| -> Result<String, Stop> {
             let signature = signature.array::<64>();
-            let signature = signature.ok_or_else(|| wait("a signature has 64 bytes"))?;
-            form.assemble_message(sender, text, &signature).map_err(wait)
+            let signature =
+                signature.ok_or_else(|| Stop::Wait(reasons::signature_wrong_length()))?;
+            form.assemble_message(sender, text, &signature).map_err(invalid)
         };
         self.sign(sender.key, work, message.sign, assembled).await
     }
@@ -141,22 +150,20 @@ impl Proofs {
         let signers = self.signers.choose(key, &participants, threshold).ok_or_else(|| {
             let able_signers = self.signers.able_signers(key);
             let able_signers = participants.iter().filter(|id| able_signers.contains(id)).count();
-            wait(format!(
-                "{threshold} participants must show that the key can sign, but only {able_signers} can be reached \
-                 and run an admitted build"
-            ))
+            Stop::Wait(reasons::proof_lacks_signers(threshold, able_signers))
         })?;
-        let at_least = self.checkpoints.wait_for_witnessed_head(key).await.map_err(wait)?;
+        let at_least = self.checkpoints.wait_for_witnessed_head(key).await?;
         let signature = if active.plan.protocol.scheme() == KeyScheme::Threshold {
             let payloads = vec![payload];
             let session =
                 SigningSession { work, key: active, signers: &signers, payloads, at_least };
             self.sign_together(&session).await?
         } else {
-            let signer = *signers.first().ok_or_else(|| wait("no signer has the key"))?;
+            let signer =
+                *signers.first().ok_or_else(|| Stop::Wait(reasons::no_signer_selected()))?;
             self.sign_alone(signer, work, at_least).await.map_err(|reason| {
                 self.signers.failed(key, &signers, &[signer].into());
-                wait(reason)
+                Stop::Wait(reason)
             })?
         };
         let proof = verified(signature)?;
@@ -172,7 +179,7 @@ impl Proofs {
                     let first = responses.into_iter().next();
                     let reason = first.map(|(signer, response)| describe_failure(signer, response));
                     // Another signer may have sent them something wrong, so no signer is blamed.
-                    (reason.unwrap_or_default(), None)
+                    (reason.unwrap_or_else(reasons::signature_not_returned), None)
                 }
                 SessionError::Wrong { reason, culprit } => (reason, culprit),
                 SessionError::Invalid(reason) | SessionError::Unsignable(reason) => (reason, None),
@@ -181,9 +188,10 @@ impl Proofs {
             let suspects: BTreeSet<_> =
                 culprit.map_or_else(all_signers, |culprit| [culprit].into());
             self.signers.failed(session.key.plan.key, session.signers, &suspects);
-            wait(reason)
+            Stop::Wait(reason)
         })?;
-        let signature = signatures.first().ok_or_else(|| wait("no signature came back"))?;
+        let signature =
+            signatures.first().ok_or_else(|| Stop::Wait(reasons::signature_not_returned()))?;
         Ok(Bytes(signature.to_vec()))
     }
 
@@ -193,7 +201,7 @@ impl Proofs {
         signer: SignerId,
         work: SessionPurpose,
         at_least: u64,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, Reason> {
         let request = SignerRequest::Step {
             work,
             session: Bytes(Uuid::new_v4().as_bytes().to_vec()),
@@ -203,7 +211,7 @@ impl Proofs {
         };
         match self.signers.request(signer, &request, at_least).await {
             Ok(SignerResponse::Signatures { signatures }) => {
-                signatures.into_iter().next().ok_or_else(|| "no signature came back".to_owned())
+                signatures.into_iter().next().ok_or_else(reasons::signature_not_returned)
             }
             other => Err(describe_failure(signer, other)),
         }

@@ -7,7 +7,7 @@
 mod cosigners;
 mod drive;
 
-pub(crate) use drive::{Stop, wait};
+pub(crate) use drive::Stop;
 
 use crate::{Bus, checkpoints::Checkpoints, signers::Signers};
 use strongroom_domain::key::{ActiveKey, Key, PossessionStatus};

@@ -21,8 +21,9 @@ mod tests;
 pub use coverage::Coverage;
 
 use crate::{
-    Bus, ChainNodes,
+    Bus, ChainNodes, PortError,
     lookup::confirmations,
+    reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{
@@ -32,7 +33,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Amount, Asset, Command, DiscrepancyId, Network, State, Stream, Timestamp, Tokens, UserId,
+    Amount, Asset, Command, DiscrepancyId, Network, Reason, State, Stream, Timestamp, UserId,
     WalletId,
     account::AccountTotals,
     deposit::BlockRef,
@@ -64,12 +65,6 @@ const RECHECK_INTERVAL_S: u64 = 60;
 /// An alert opens if a comparison that is due doesn't finish within this time. Unreadable blocks alone can delay it by an
 /// hour.
 const STALLED_AFTER: Duration = Duration::from_hours(2);
-
-/// What an item waits for after a comparison.
-const NEXT_COMPARISON: &str = "the next comparison";
-/// The same, if the node can't search for addresses.
-const NEXT_LOOK_UP: &str = "the next comparison. This node can only look up the UTXOs that the \
-                             log has, so it finds no others at the wallets' addresses";
 
 /// The job. Its items are the networks, the read model, and the discrepancies that are open.
 pub struct Reconciliation {
@@ -148,7 +143,7 @@ pub trait ReadModel: Send + Sync {
     fn count(
         &self,
         ledger: CountLedger,
-    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>>;
+    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, PortError>>;
 }
 
 /// What is compared with the log, or a discrepancy that was found.
@@ -191,8 +186,8 @@ struct Findings {
     block: Option<BlockRef>,
     /// The total of each asset that each wallet has on its chain.
     on_chain: BTreeMap<(WalletId, Asset), Amount>,
-    /// What the item waits for now, if there is more to say than [`NEXT_COMPARISON`].
-    next: Option<String>,
+    /// What the item waits for now, if there is more to say than [`reasons::awaiting_reconciliation`].
+    next: Option<Reason>,
 }
 
 impl Job for Reconciliation {
@@ -244,8 +239,7 @@ impl Job for Reconciliation {
         // The lock is held until the discrepancies are recorded.
         let late = self.late_blocks(item).await;
         if late.as_deref().copied() != memory.late {
-            let wait =
-                StateReason::new("an old block was read during the comparison, which is repeated");
+            let wait = StateReason::new(reasons::reconciliation_restarted());
             return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
         let is_repeated = |kind: &DiscrepancyKind| {
@@ -269,7 +263,8 @@ impl Job for Reconciliation {
         let compared = Compared { at: now, next_due, block, balances, liquidity };
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
-        let wait = StateReason::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);
+        let wait =
+            StateReason::new(next.unwrap_or_else(reasons::awaiting_reconciliation)).until(due);
         Ok(Next::Wait(self.with_alert(item, wait)))
     }
 }
@@ -301,9 +296,8 @@ impl Reconciliation {
         if wait.alert.is_some() {
             return Next::Wait(wait);
         }
-        let action = "find out why the network's wallets aren't being compared with the chain \
-                      (docs/operate/reconciliation.md)";
-        Next::Wait(wait.alert_with(Role::Administrator, action).delayed(STALLED_AFTER))
+        let wait = StateReason { reason: reasons::reconciliation_unfinished(wait.reason), ..wait };
+        Next::Wait(wait.alert(Role::Administrator).delayed(STALLED_AFTER))
     }
 
     /// Raises an alert while the discrepancy is open.
@@ -313,9 +307,13 @@ impl Reconciliation {
             open.find(|(open, _)| *open == id).map(|(_, discrepancy)| discrepancy.kind.about())
         };
         let Some(about) = self.bus.read(about) else { return Next::Done };
-        let wait = StateReason::new(format!("{about}: the log and the other record differ"));
-        let action = "find the cause, and resolve the discrepancy or propose to credit it";
-        Next::Wait(wait.alert_with(Role::Officer, action))
+        let wait = StateReason::new(match about {
+            ReconciledRecord::Balance(wallet, asset) => {
+                reasons::balance_discrepancy_open(wallet, asset)
+            }
+            ReconciledRecord::Counter(counter) => reasons::counter_discrepancy_open(&counter),
+        });
+        Next::Wait(wait.alert(Role::Officer))
     }
 
     async fn late_blocks(&self, item: &Item) -> Option<tokio::sync::MutexGuard<'_, u64>> {
@@ -337,8 +335,7 @@ impl Reconciliation {
         else {
             return wait;
         };
-        StateReason { reason: reason.into(), ..wait }
-            .alert_with(Role::Initiator, "open a channel, or refill the node")
+        StateReason { reason, ..wait }.alert(Role::Initiator)
     }
 
     /// Starts a scan of the wallets' addresses, or waits for it for some seconds. Compares its result with the log.
@@ -360,7 +357,7 @@ impl Reconciliation {
         // Deposits that are not in the log yet would look like discrepancies, and so would everything
         // that a node lacks because it is behind.
         let Some(tip) = self.nodes.recorded_tip(network) else {
-            return Ok(self.wait(LOOK_AGAIN, "the deposits in its blocks are recorded first"));
+            return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
         };
         // Saturates, so that a policy with absurdly many confirmations can't switch comparisons off.
         let height = tip.height.saturating_add(1).saturating_sub(u64::from(required));
@@ -373,7 +370,7 @@ impl Reconciliation {
             Ok(response) => response,
             Err(_elapsed) => match node.holdings_progress().await? {
                 Some(percent) => {
-                    let reason = format!("its node has read {percent} %");
+                    let reason = reasons::balance_scan_running(percent);
                     return Ok(self.wait(Duration::ZERO, reason));
                 }
                 // The scan is over, so its response must come soon.
@@ -388,13 +385,13 @@ impl Reconciliation {
         let holdings = response.map_err(StepError::failed)?;
         let Some((holdings, is_look_up)) = holdings else {
             let percent = node.holdings_progress().await?.unwrap_or_default();
-            let reason = format!("its node is busy with another scan, at {percent} %");
+            let reason = reasons::node_busy_scanning(percent);
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
         Ok(complete(scan.compare(&self.bus, holdings, required).await?, is_look_up))
     }
 
-    fn wait(&self, delay: Duration, reason: impl Into<strongroom_domain::Reason>) -> Comparison {
+    fn wait(&self, delay: Duration, reason: Reason) -> Comparison {
         Comparison::Waiting(StateReason::new(reason).until(after(self.bus.now(), delay)))
     }
 
@@ -420,14 +417,14 @@ impl Reconciliation {
             });
             let counted = timeout(COUNT_TIMEOUT, self.read_model.count(ledger)).await;
             let counted =
-                counted.unwrap_or_else(|_| Err("the read model does not respond".to_owned()));
+                counted.map_err(|_| StepError::Unavailable(reasons::read_model_unresponsive()))?;
             if let Some((ledger, model)) = counted.map_err(StepError::unavailable)? {
                 return Ok(differing_counters(&ledger, &model));
             }
             sleep(RETRY_DELAY).await;
         }
-        let reason = "new entries came too fast to count both sides at the same entry";
-        Err(StepError::Unavailable(reason.to_owned().into()))
+        let reason = reasons::read_model_count_overtaken();
+        Err(StepError::Unavailable(reason))
     }
 }
 
@@ -469,14 +466,14 @@ fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
     for kind in &mut balances {
         deduct_unbooked(kind, &unbooked);
     }
-    let next = if is_look_up { NEXT_LOOK_UP } else { NEXT_COMPARISON };
-    let names: Vec<_> = unreadable.iter().map(ToString::to_string).collect();
-    let next = if names.is_empty() {
-        next.to_owned()
+    let mut next = if is_look_up {
+        reasons::awaiting_utxo_lookup()
     } else {
-        let names = names.join(", ");
-        format!("{next}. Contracts don't tell some balances, which count as 0: {names}")
+        reasons::awaiting_reconciliation()
     };
+    if !unreadable.is_empty() {
+        next = reasons::token_balances_unreadable(unreadable.into_iter().collect(), next);
+    }
     Comparison::Complete(Findings {
         results: balances,
         block: Some(block),
@@ -487,16 +484,16 @@ fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
 
 /// Says why our own Lightning node needs a channel or a refill. `None` if it can send a tenth of what it has, and
 /// receive something.
-fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> {
+fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<Reason> {
     let Liquidity { total, can_send, can_receive, .. } = liquidity;
     if can_send.units().saturating_mul(10) < total.units() {
-        let display_amount =
-            |amount| Tokens::default().display_amount(amount, network.native_asset());
-        let can_send = display_amount(*can_send);
-        let total = display_amount(*total);
-        return Some(format!("our node has {total}, and can send only {can_send}"));
+        let asset = network.native_asset();
+        return Some(reasons::outbound_liquidity_low(
+            asset.amount(*total),
+            asset.amount(*can_send),
+        ));
     }
-    can_receive.is_zero().then(|| "our node can receive nothing".to_owned())
+    can_receive.is_zero().then(reasons::inbound_liquidity_exhausted)
 }
 
 /// The chain's side of a comparison. `is_repeated` says whether it confirms the comparison before.

@@ -50,12 +50,13 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
         let in_limbo = Amount::ZERO;
         let liquidity =
             Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
-        missing_liquidity(Network::LIGHTNING_REGTEST, &liquidity).unwrap_or_default()
+        missing_liquidity(Network::LIGHTNING_REGTEST, &liquidity)
     };
-    assert_eq!(lacks(1_000, 100, 1), "");
-    let reason = "our node has 0.00001000 BTC, and can send only 0.00000099 BTC";
-    assert_eq!(lacks(1_000, 99, 1), reason);
-    assert_eq!(lacks(1_000, 1_000, 0), "our node can receive nothing");
+    assert_eq!(lacks(1_000, 100, 1), None);
+    let btc = |units| Network::LIGHTNING_REGTEST.native_asset().amount(Amount::new(units));
+    let reason = reasons::outbound_liquidity_low(btc(1_000), btc(99));
+    assert_eq!(lacks(1_000, 99, 1), Some(reason));
+    assert_eq!(lacks(1_000, 1_000, 0), Some(reasons::inbound_liquidity_exhausted()));
 }
 
 fn ether(ledger: u128, chain: u128) -> DiscrepancyKind {

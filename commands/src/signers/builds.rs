@@ -2,26 +2,22 @@
 
 use super::{Signers, peer::Peer};
 use crate::{
-    Bus,
+    Bus, CommandError, reasons,
     worker::{Next, StateReason},
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Digest, SignerId, State, check_builds,
+    Command, Digest, Reason, SignerId, State, check_builds,
     governance::Role,
     signer::{BuildReport, Reachability},
 };
-
-/// What an alert about a build tells users to do.
-pub(crate) const ADMIT_OR_UPDATE: &str =
-    "install an admitted build, or propose to admit this one (docs/operate/builds.md)";
 
 /// What the server has heard of a signer's build. The log may not have it yet.
 #[derive(Default)]
 pub(super) struct HeardBuild {
     pub(super) build: Option<Digest>,
     /// The reason why the log lacks the signer's last report.
-    pub(super) problem: Option<String>,
+    pub(super) problem: Option<Reason>,
 }
 
 /// Records that the signer is connected and what it runs, unless the log says so already. If that fails, the signer
@@ -29,11 +25,17 @@ pub(super) struct HeardBuild {
 pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<BuildReport>) {
     let signer = peer.signer;
     let problem = match report {
-        None => Some("it sent none".to_owned()),
+        None => Some(reasons::build_report_not_sent()),
         Some(report) if bus.read(|state| is_recorded(state, signer, &report)) => None,
         Some(report) => {
             let recorded = bus.record(Command::ReachSigner { signer, report }).await;
-            recorded.err().map(|error| error.to_string())
+            recorded.err().map(|error| {
+                if let CommandError::Refused(refusal) = error {
+                    refusal.reason
+                } else {
+                    reasons::step_failed().with_diagnostic(error)
+                }
+            })
         }
     };
     peer.heard_build().problem = problem;
@@ -47,19 +49,15 @@ fn is_recorded(state: &State, id: SignerId, report: &BuildReport) -> bool {
 
 impl Signers {
     /// Returns the signers that get no new work because of their build, and why.
-    pub(super) fn not_admitted(&self) -> BTreeMap<SignerId, String> {
+    pub(super) fn not_admitted(&self) -> BTreeMap<SignerId, Reason> {
         self.0.bus.read(|state| {
             let Ok(governance) = state.governance.in_force() else { return BTreeMap::new() };
             let reason = |id: &SignerId| {
                 // A signer that is catching up, or whose clock is wrong, may run something else than the log says.
                 let heard = self.0.peers.get(id).and_then(|peer| peer.heard_build().build);
                 match heard.filter(|build| !governance.admits(*build)) {
-                    Some(build) => Some(format!(
-                        "signer {id} runs the build with SHA-256 {build}, which is not admitted"
-                    )),
-                    None => {
-                        check_builds(state, [id]).err().map(|refusal| refusal.reason.to_string())
-                    }
+                    Some(build) => Some(reasons::signer_build_not_admitted(*id, build)),
+                    None => check_builds(state, [id]).err().map(|refusal| refusal.reason),
                 }
             };
             governance.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()
@@ -76,13 +74,12 @@ impl Signers {
     pub(super) fn check_build(&self, signer: SignerId) -> Next {
         let problem = self.0.peers.get(&signer).and_then(|peer| peer.heard_build().problem.clone());
         if let Some(problem) = problem {
-            let reason = format!("the log lacks the report of what the signer runs: {problem}");
-            let action = "check the signer's clock and its log file (docs/operate/builds.md)";
-            return Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action));
+            let reason = reasons::build_report_missing(problem);
+            return Next::Wait(StateReason::new(reason).alert(Role::Administrator));
         }
         match self.not_admitted().remove(&signer) {
             Some(reason) => Next::Wait(
-                StateReason::new(reason).alert_with(Role::Administrator, ADMIT_OR_UPDATE),
+                StateReason::new(reasons::admitted_build_needed(reason)).alert(Role::Administrator),
             ),
             None => Next::Done,
         }

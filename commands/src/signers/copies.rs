@@ -2,11 +2,11 @@
 //! the last entry of each message to a signer. Only that signature is believed, never the signer itself.
 
 use super::{SignerEndpoint, link::Link, peer::Peer};
-use crate::Bus;
+use crate::{Bus, PortError, reasons};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Bytes, Head, SignerId, approval_message,
+    Bytes, Head, Reason, SignerId, approval_message,
     protocol::{SignedHead, SignerRequest, SignerResponse},
 };
 use strongroom_eventlog::{HashChain, export::ExportWriter};
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Signs with the log's Ed25519 key.
 pub trait HeadSigner: Send + Sync {
     /// Signs a text of [`approval_message::head`] with the private key of `log_key`.
-    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, String>;
+    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, PortError>;
 }
 
 /// Signs a durable entry under the log's present name.
@@ -32,13 +32,14 @@ pub(super) fn sign_head(
     bus: &Bus,
     head_signer: &dyn HeadSigner,
     head: Head,
-) -> Result<SignedHead, String> {
+) -> Result<SignedHead, Reason> {
     let (log, name_number, log_key) = bus.read(|state| {
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
-        Ok::<_, String>((governance.log, governance.rollbacks, governance.log_key.clone()))
+        Ok::<_, Reason>((governance.log, governance.rollbacks, governance.log_key.clone()))
     })?;
-    let signature =
-        head_signer.sign_head(&log_key, &approval_message::head(log, name_number, head))?;
+    let signature = head_signer
+        .sign_head(&log_key, &approval_message::head(log, name_number, head))
+        .map_err(|error| reasons::head_signing_failed().with_diagnostic(error))?;
     Ok(SignedHead { name_number, head, signature })
 }
 
@@ -86,29 +87,30 @@ impl SignerCopies {
     /// Returns `None` if the signer has no signature of the server.
     async fn ask_until_response(&self, peer: &Peer) -> Option<SignerClaim> {
         let signer = peer.signer;
-        let mut last_reason = String::new();
+        let mut last_message = None;
         loop {
             let reason = match self.status(peer).await {
                 Ok(SignerResponse::Status { signed_head, .. }) => {
                     return signed_head.map(|head| SignerClaim { signer, signed: head });
                 }
-                Ok(_) => "it sent a response that doesn't fit the request".to_owned(),
+                Ok(_) => reasons::response_unexpected(),
                 Err(reason) => reason,
             };
-            if reason != last_reason {
-                tracing::warn!(%signer, reason, "signer not reached: waiting to hear whether the log is complete");
-                last_reason = reason;
+            let message = Some(reason.to_string());
+            if message != last_message {
+                tracing::warn!(%signer, %reason, "signer not reached: waiting to hear whether the log is complete");
+                last_message = message;
             }
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn status(&self, peer: &Peer) -> Result<SignerResponse, String> {
+    async fn status(&self, peer: &Peer) -> Result<SignerResponse, Reason> {
         let link = self.connect(peer).await?;
-        link.request(&SignerRequest::Status).await.map_err(|error| error.to_string())
+        link.request(&SignerRequest::Status).await.map_err(|error| error.reason())
     }
 
-    async fn connect(&self, peer: &Peer) -> Result<Link, String> {
+    async fn connect(&self, peer: &Peer) -> Result<Link, Reason> {
         let identity_key = self.bus.read(|state| peer.enrolled(state))?;
         Box::pin(peer.connect(identity_key)).await
     }
@@ -120,17 +122,19 @@ impl SignerCopies {
         claim: &SignerClaim,
         last: Head,
         out: &mut ExportWriter<impl Write>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Reason> {
         let peer = self.peers.iter().find(|peer| peer.signer == claim.signer);
-        let link = self.connect(peer.ok_or("it is not configured")?).await?;
+        let link = self
+            .connect(peer.ok_or_else(|| reasons::signer_address_missing(claim.signer))?)
+            .await?;
         let claimed = claim.signed.head;
         let mut chain = HashChain::resume(last);
         while chain.head().position < claimed.position {
             let after = chain.head().position.get();
             let entries = match link.request(&SignerRequest::Read { after }).await {
                 Ok(SignerResponse::Entries { entries }) if !entries.is_empty() => entries,
-                Ok(_) => return Err(format!("it doesn't send the entries after {after}")),
-                Err(error) => return Err(error.to_string()),
+                Ok(_) => return Err(reasons::signer_withholds_entries(after)),
+                Err(error) => return Err(error.reason()),
             };
             for log_entry in &entries {
                 if chain.head().position == claimed.position {
@@ -140,16 +144,15 @@ impl SignerCopies {
                 let payload = log_entry.payload.as_bytes();
                 chain
                     .extend(entry, payload)
-                    .map_err(|error| format!("its entries don't continue this log: {error}"))?;
-                out.write(entry, payload).map_err(|error| error.to_string())?;
+                    .map_err(|error| reasons::signer_copy_diverges().with_diagnostic(error))?;
+                out.write(entry, payload).map_err(|error| {
+                    reasons::recovered_entry_unwritable().with_diagnostic(error)
+                })?;
             }
         }
         if chain.head() == claimed {
             return Ok(());
         }
-        Err(format!(
-            "its entries don't lead to entry {}, which the server signed",
-            claimed.position
-        ))
+        Err(reasons::signer_copy_misses_head(claimed.position))
     }
 }

@@ -2,6 +2,7 @@
 //! is only in memory, and no decision in the log depends on it.
 
 use super::{Signers, peer::SignerConnection};
+use crate::reasons;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{MutexGuard, PoisonError},
@@ -75,10 +76,8 @@ impl Signers {
                 }
                 let reason = match figures.get(id) {
                     Some(figures) if figures.protocol_version >= protocol_version => continue,
-                    Some(_) => format!("update signer {id} to release {protocol_version}.0 first"),
-                    None => format!(
-                        "signer {id} doesn't say which protocol versions it knows: connect it, or quarantine it"
-                    ),
+                    Some(_) => reasons::signer_too_old_for_protocol(*id, protocol_version),
+                    None => reasons::signer_protocol_version_unknown(*id),
                 };
                 return Err(Refusal::new(ErrorCode::ProtocolVersion, reason));
             }

@@ -3,7 +3,10 @@
 //! isn't asked for signatures until it says that it can use the key.
 
 use super::{Signers, peer::SignerConnection};
-use crate::worker::{Job, Next, StateReason, StepError, Wakeup, after};
+use crate::{
+    reasons,
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -11,7 +14,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    ErrorCode, KeyId, SignerId, Stream,
+    ErrorCode, KeyId, Reason, SignerId, Stream,
     governance::Role,
     protocol::{SignerRequest, SignerResponse},
 };
@@ -88,7 +91,7 @@ impl Signers {
     }
 
     /// Returns the signers that can't be asked for a signature with this key now, and why.
-    pub fn unable_signers(&self, key: KeyId) -> BTreeMap<SignerId, String> {
+    pub fn unable_signers(&self, key: KeyId) -> BTreeMap<SignerId, Reason> {
         let unusable_keys =
             self.unusable_keys().into_iter().filter(|((_, sick_key), _)| *sick_key == key);
         let unusable_keys = unusable_keys.map(|((signer, _), reason)| (signer, reason));
@@ -96,24 +99,24 @@ impl Signers {
     }
 
     /// Returns the signers that can't use a key, and why.
-    pub fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), String> {
+    pub fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), Reason> {
         self.lock_unusable_keys().clone()
     }
 
     /// Remembers that a signer can't use a key, until it says that it can. Ignores an offline signer that waits
     /// for an offline session, because it can't respond before that.
-    pub fn mark_key_unusable(&self, signer: SignerId, key: KeyId, reason: &str) {
+    pub fn mark_key_unusable(&self, signer: SignerId, key: KeyId, reason: &Reason) {
         if self.needs_offline_session(signer) {
             return;
         }
-        let before = self.lock_unusable_keys().insert((signer, key), reason.to_owned());
+        let before = self.lock_unusable_keys().insert((signer, key), reason.clone());
         if before.is_none() {
-            tracing::warn!(%signer, %key, reason, "a signer can't use its key");
+            tracing::warn!(%signer, %key, %reason, "a signer can't use its key");
             self.changed();
         }
     }
 
-    fn lock_unusable_keys(&self) -> MutexGuard<'_, BTreeMap<(SignerId, KeyId), String>> {
+    fn lock_unusable_keys(&self) -> MutexGuard<'_, BTreeMap<(SignerId, KeyId), Reason>> {
         self.0.unusable_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -126,19 +129,15 @@ impl Signers {
         let Some(peer) = self.0.peers.get(&signer) else {
             return Ok(self.check_offline_sessions(signer));
         };
-        let alert = |reason: &str, action: &str| {
-            Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action)))
-        };
+        let alert = |reason| Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)));
         match &*peer.connection.borrow() {
             SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),
-            SignerConnection::Disconnected { reason, action: None } => {
-                Err(StepError::Unavailable(reason.clone().into()))
+            SignerConnection::Disconnected { reason, needs_human: false } => {
+                Err(StepError::Unavailable(reason.clone()))
             }
-            SignerConnection::Disconnected { reason, action: Some(action) } => {
-                alert(reason, action)
-            }
+            SignerConnection::Disconnected { reason, needs_human: true } => alert(reason.clone()),
             SignerConnection::OtherLog { reason } => {
-                alert(reason, "find out which copy of the log is right (docs/operate/recovery.md)")
+                alert(reasons::log_copies_differ(reason.clone()))
             }
         }
     }
@@ -146,13 +145,11 @@ impl Signers {
     /// Raises an alert if the signer's clock differs from the server's. If most signers say the same, they share one.
     fn check_clock(&self, signer: SignerId) -> Next {
         if let Some(reason) = self.0.clock.own_difference(signer) {
-            let action = "correct the server's clock (docs/operate/problems.md)";
-            let wait = StateReason::new(reason).alert_with(Role::Administrator, action);
+            let wait = StateReason::new(reason).alert(Role::Administrator);
             return Next::Wait(wait.shared("the server's clock"));
         }
         let Some(reason) = self.0.clock.difference(signer) else { return Next::Done };
-        let action = "correct the clock that is wrong (docs/operate/problems.md)";
-        Next::Wait(StateReason::new(reason).alert_with(Role::Administrator, action))
+        Next::Wait(StateReason::new(reason).alert(Role::Administrator))
     }
 
     /// Raises an alert if the bag with an air-gapped signer's mnemonic may have been opened,
@@ -166,21 +163,14 @@ impl Signers {
         });
         let Some((before, now, at)) = last else { return Next::Done };
         if let Some(before) = before {
-            let reason = format!(
-                "the seal on the signer's seed words has the number {now}, but it had {before} at \
-                 the offline session before"
-            );
-            let action = "find out who opened it, and quarantine the signer if that was unauthorized \
-                          (docs/operate/cold.md)";
-            return Next::Wait(StateReason::new(reason).alert_with(Role::Officer, action));
+            let reason = reasons::mnemonic_seal_changed(&now, &before);
+            return Next::Wait(StateReason::new(reason).alert(Role::Officer));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;
         }
-        let reason = format!("no offline session has tested the signer's keys since {at}");
-        let action = "visit this offline signer, also if nothing else waits, or retire it \
-                      (docs/operate/offline-session.md)";
-        let wait = StateReason::new(reason).alert_with(Role::KeyCustodian, action);
+        let reason = reasons::offline_session_overdue(at);
+        let wait = StateReason::new(reason).alert(Role::KeyCustodian);
         Next::Wait(wait.shared(signer.to_string()))
     }
 
@@ -194,7 +184,7 @@ impl Signers {
             // The signer will never use the key again. The next request for a signature shows why.
             Ok(SignerResponse::Refused(refusal))
                 if matches!(refusal.code, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
-            _ => return Err(StepError::Unavailable(reason.into())),
+            _ => return Err(StepError::Unavailable(reason)),
         }
         self.lock_unusable_keys().remove(&(signer, key));
         tracing::info!(%signer, %key, "a signer can use its key again");

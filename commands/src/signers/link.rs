@@ -2,15 +2,20 @@
 //! the caller decides whether to repeat the request.
 
 use super::SignerStats;
+use crate::reasons;
 use std::{
     collections::HashMap,
+    fmt::Display,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
-use strongroom_domain::protocol::{SignerRequest, SignerResponse};
+use strongroom_domain::{
+    Reason,
+    protocol::{SignerRequest, SignerResponse},
+};
 use strongroom_transport::{Frame, FrameDecoder, encode};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf},
@@ -31,16 +36,32 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Why there is no response. The signer may have executed the request, unless it was `Unsendable`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}", self.reason())]
 pub(super) enum LinkError {
-    #[error("the connection is over: {0}")]
-    Closed(String),
-    #[error("no response in time")]
+    Closed(Reason),
     Late,
-    #[error("a response that can't be read: {0}")]
-    Malformed(String),
+    Malformed(Reason),
     /// The request is too long, which is a bug.
-    #[error("{0}")]
-    Unsendable(String),
+    Unsendable(Reason),
+}
+
+impl LinkError {
+    pub(super) fn reason(&self) -> Reason {
+        match self {
+            Self::Closed(reason) | Self::Malformed(reason) | Self::Unsendable(reason) => {
+                reason.clone()
+            }
+            Self::Late => reasons::response_timed_out(RESPONSE_TIMEOUT),
+        }
+    }
+}
+
+/// Explains an error that ended the connection. Users read it, so a library's link for programmers
+/// (`: https://docs…`) is removed.
+fn broken(error: impl Display) -> Reason {
+    let mut message = error.to_string();
+    message.truncate(message.find(": https://").unwrap_or(message.len()));
+    reasons::connection_broken().with_diagnostic(message)
 }
 
 /// A connection to a signer. Closes it when it is dropped.
@@ -58,7 +79,7 @@ struct Shared {
     /// The requests that have no response yet, by their ids.
     waiting: Mutex<HashMap<u64, PendingRequest>>,
     /// Why the connection ended.
-    end_reason: watch::Sender<Option<String>>,
+    end_reason: watch::Sender<Option<Reason>>,
 }
 
 struct PendingRequest {
@@ -89,11 +110,12 @@ impl Link {
         &self,
         signer_request: &SignerRequest,
     ) -> Result<SignerResponse, LinkError> {
-        let unsendable = |error: String| LinkError::Unsendable(error);
-        let body =
-            serde_json::to_vec(signer_request).map_err(|error| unsendable(error.to_string()))?;
+        let unsendable = |error: &dyn Display| {
+            LinkError::Unsendable(reasons::request_unsendable().with_diagnostic(error))
+        };
+        let body = serde_json::to_vec(signer_request).map_err(|error| unsendable(&error))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let frame = encode(id, &body).map_err(|error| unsendable(error.to_string()))?;
+        let frame = encode(id, &body).map_err(|error| unsendable(&error))?;
         let (response_tx, response_rx) = oneshot::channel();
         self.shared.lock().insert(id, PendingRequest { since: Instant::now(), response_tx });
         let _forget = PendingGuard { shared: &self.shared, id };
@@ -108,8 +130,9 @@ impl Link {
         };
         let body = timeout(RESPONSE_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
         let response = serde_json::from_slice(&body);
-        let response: SignerResponse =
-            response.map_err(|error| LinkError::Malformed(error.to_string()))?;
+        let response: SignerResponse = response.map_err(|error| {
+            LinkError::Malformed(reasons::response_malformed().with_diagnostic(error))
+        })?;
         if let SignerResponse::Status { version, protocol_version, free_bytes, .. } = &response {
             let figures = SignerStats::new(version, *protocol_version, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
@@ -122,27 +145,29 @@ impl Link {
     }
 
     /// Waits until the connection has ended, and returns the reason.
-    pub(super) async fn closed(&self) -> String {
+    pub(super) async fn closed(&self) -> Reason {
         let mut end_reason = self.shared.end_reason.subscribe();
         let reason = end_reason.wait_for(Option::is_some).await;
-        reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+        reason.ok().and_then(|reason| reason.clone()).unwrap_or_else(reasons::connection_broken)
     }
 
-    pub(super) fn close(&self, reason: &str) {
-        self.shared.end(reason.to_owned());
+    pub(super) fn close(&self) {
+        self.shared.end(reasons::connection_closed_by_server());
         for task in &self.tasks {
             task.abort();
         }
     }
 
     fn closed_error(&self) -> LinkError {
-        LinkError::Closed(self.shared.end_reason.borrow().clone().unwrap_or_default())
+        LinkError::Closed(
+            self.shared.end_reason.borrow().clone().unwrap_or_else(reasons::connection_broken),
+        )
     }
 }
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.close("let go");
+        self.close();
     }
 }
 
@@ -164,9 +189,8 @@ impl Shared {
     }
 
     /// Marks the connection as ended, and drops all open requests. Keeps only the first reason, because the others
-    /// follow from it. Users read it, so a library's link for programmers (`: https://docs…`) is removed.
-    fn end(&self, mut reason: String) {
-        reason.truncate(reason.find(": https://").unwrap_or(reason.len()));
+    /// follow from it.
+    fn end(&self, reason: Reason) {
         self.end_reason.send_if_modified(|end_reason| {
             let is_first = end_reason.is_none();
             end_reason.get_or_insert(reason);
@@ -196,21 +220,21 @@ async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>) {
     let mut inbox = FrameDecoder::default();
     let reason = loop {
         match timeout(SILENCE_TIMEOUT, stream.read_buf(inbox.buffer())).await {
-            Ok(Ok(0)) => break "the signer closed the connection".to_owned(),
+            Ok(Ok(0)) => break reasons::connection_closed_by_signer(),
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => break error.to_string(),
+            Ok(Err(error)) => break broken(error),
             // A silent signer is at fault only if it owes a response. A stopped process keeps its
             // connections open.
             Err(_silence) => {
                 if shared.oldest().is_some_and(|since| since.elapsed() >= SILENCE_TIMEOUT) {
-                    break "the signer does not respond".to_owned();
+                    break reasons::response_timed_out(SILENCE_TIMEOUT);
                 }
                 continue;
             }
         }
         match inbox.frames() {
             Ok(frames) => shared.deliver(frames),
-            Err(error) => break error.to_string(),
+            Err(error) => break broken(error),
         }
     };
     shared.end(reason);
@@ -234,8 +258,8 @@ async fn write<S: AsyncWrite>(
         };
         let reason = match timeout(RESPONSE_TIMEOUT, sent).await {
             Ok(Ok(())) => continue,
-            Ok(Err(error)) => error.to_string(),
-            Err(_late) => "the signer doesn't read what it is sent".to_owned(),
+            Ok(Err(error)) => broken(error),
+            Err(_late) => reasons::connection_stalled(),
         };
         shared.end(reason);
         return;

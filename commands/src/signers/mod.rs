@@ -1,7 +1,7 @@
 //! Connects to the signers. The server pushes the log to each of them, and sends a request only once
 //! the signer has read far enough. It compares the head that a signer reports with its own log.
 
-pub(crate) mod builds;
+mod builds;
 mod copies;
 mod error;
 mod figures;
@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_domain::{
-    ErrorCode, KeyId, SignerId,
+    ErrorCode, KeyId, Reason, SignerId,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_transport::TlsKey;
@@ -59,7 +59,7 @@ struct Inner {
     /// Changes whenever requests may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
     changed: Arc<watch::Sender<u64>>,
     /// The signers that can't use a key, and why. After a restart all count as working until a request fails.
-    unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), String>>,
+    unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), Reason>>,
     /// The offline signers from which the server needs a response that their last offline session didn't bring, with the number of
     /// that offline session. After the next offline session the number is outdated.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
@@ -116,8 +116,8 @@ impl Signers {
     }
 
     /// Returns the signers that can't be asked, and why.
-    pub fn disconnected_signers(&self) -> BTreeMap<SignerId, String> {
-        let reason = |peer: &Peer| peer.connection.borrow().reason().map(str::to_owned);
+    pub fn disconnected_signers(&self) -> BTreeMap<SignerId, Reason> {
+        let reason = |peer: &Peer| peer.connection.borrow().reason().cloned();
         self.0.peers.iter().filter_map(|(id, peer)| Some((*id, reason(peer)?))).collect()
     }
 
@@ -170,7 +170,7 @@ impl Signers {
         self.remember_request(signer, request, began);
         let response = response.map_err(|error| match error {
             LinkError::Closed(reason) => SignerCallError::Lost { signer, reason },
-            LinkError::Late => SignerCallError::Lost { signer, reason: error.to_string() },
+            LinkError::Late => SignerCallError::Lost { signer, reason: error.reason() },
             LinkError::Unsendable(reason) => SignerCallError::Unreachable { signer, reason },
             LinkError::Malformed(reason) => SignerCallError::Malformed { signer, reason },
         })?;

@@ -2,13 +2,16 @@
 //! the last offline session that the log has. Jobs that need a response which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};
-use crate::worker::{Next, StateReason, StepError};
+use crate::{
+    reasons,
+    worker::{Next, StateReason, StepError},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
-    SignerId, State,
+    Reason, SignerId, State,
     governance::Role,
     protocol::{SignerRequest, SignerResponse},
     signer::OfflineSessionCompleted,
@@ -48,11 +51,9 @@ impl Signers {
             Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
         let reason = match response {
-            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.code) => {
-                refusal.to_string()
-            }
+            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.code) => refusal.reason,
             Some(response) => return Some(Ok(response)),
-            None => "it has not been asked yet".to_owned(),
+            None => reasons::request_not_delivered(),
         };
         self.awaited().insert(signer, number);
         Some(Err(SignerCallError::NeedsOfflineSession { signer, reason }))
@@ -70,18 +71,15 @@ impl Signers {
 
     /// Ends a step in which these signers didn't do all that is needed: it is tried again soon, or
     /// after a human has acted.
-    pub(crate) fn missing(&self, reason: String, signers: &[SignerId]) -> Result<Next, StepError> {
+    pub(crate) fn missing(&self, reason: Reason, signers: &[SignerId]) -> Result<Next, StepError> {
         let awaiting_session = signers.iter().filter(|signer| self.needs_offline_session(**signer));
-        let awaiting_session: Vec<_> = awaiting_session.map(ToString::to_string).collect();
+        let awaiting_session: Vec<_> = awaiting_session.copied().collect();
         if awaiting_session.is_empty() {
-            return Err(StepError::Unavailable(reason.into()));
+            return Err(StepError::Unavailable(reason));
         }
-        let names = awaiting_session.join(", ");
-        let action =
-            format!("visit these offline signers (docs/operate/offline-session.md): {names}");
-        Ok(Next::Wait(
-            StateReason::new(reason).alert_with(Role::KeyCustodian, action).shared(names),
-        ))
+        let ids: Vec<_> = awaiting_session.iter().map(ToString::to_string).collect();
+        let reason = reasons::awaiting_offline_session(awaiting_session, reason);
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::KeyCustodian).shared(ids.join(", "))))
     }
 
     /// Wakes the jobs after an offline session was recorded.

@@ -2,10 +2,11 @@
 //! signer's identity key.
 
 use super::{SignerCallError, SignerEndpoint, builds::HeardBuild, link::Link};
+use crate::reasons;
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use strongroom_domain::{SignerId, State};
+use strongroom_domain::{Reason, SignerId, State};
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{
     net::TcpStream,
@@ -24,12 +25,12 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub(super) enum SignerConnection {
     Disconnected {
-        reason: String,
-        /// What a human has to do, if the signer doesn't come back by itself.
-        action: Option<&'static str>,
+        reason: Reason,
+        /// The signer won't come back until a human takes the reason's next step.
+        needs_human: bool,
     },
     /// The signer has another log, or refuses ours. It gets no requests.
-    OtherLog { reason: String },
+    OtherLog { reason: Reason },
     Connected {
         link: Arc<Link>,
         /// The signer has verified the log up to here.
@@ -50,7 +51,7 @@ pub(super) struct Needed {
 
 impl SignerConnection {
     /// Why the signer can't be asked. `None` if it can.
-    pub(super) fn reason(&self) -> Option<&str> {
+    pub(super) fn reason(&self) -> Option<&Reason> {
         match self {
             Self::Disconnected { reason, .. } | Self::OtherLog { reason } => Some(reason),
             Self::Connected { .. } => None,
@@ -67,7 +68,7 @@ pub(super) struct Peer {
     /// Wakes the jobs that wait for signers.
     changed: Arc<watch::Sender<u64>>,
     /// The reason why the signer seems to have another log, if it does.
-    other_log: watch::Sender<Option<String>>,
+    other_log: watch::Sender<Option<Reason>>,
     heard_build: Mutex<HeardBuild>,
     /// Notified if a caller waits for entries that the signer lacks.
     entries_needed: Notify,
@@ -79,10 +80,13 @@ impl Peer {
         endpoint: SignerEndpoint,
         changed: Arc<watch::Sender<u64>>,
     ) -> Self {
-        let reason = "not tried yet".to_owned();
+        let reason = reasons::connection_not_attempted();
         Self {
             signer: endpoint.signer,
-            connection: watch::Sender::new(SignerConnection::Disconnected { reason, action: None }),
+            connection: watch::Sender::new(SignerConnection::Disconnected {
+                reason,
+                needs_human: false,
+            }),
             address: endpoint.address,
             tls_key: tls_key.clone(),
             changed,
@@ -97,7 +101,7 @@ impl Peer {
     }
 
     /// Records that the signer has seen another log than ours, which ends its session.
-    pub(super) fn report_other_log(&self, reason: String) {
+    pub(super) fn report_other_log(&self, reason: Reason) {
         self.other_log.send_replace(Some(reason));
     }
 
@@ -107,10 +111,13 @@ impl Peer {
     }
 
     /// Waits until the signer reports another log, and returns the reason.
-    pub(super) async fn other_log(&self) -> String {
+    pub(super) async fn other_log(&self) -> Reason {
         let mut reports = self.other_log.subscribe();
         let reason = reports.wait_for(Option::is_some).await;
-        reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+        reason
+            .ok()
+            .and_then(|reason| reason.clone())
+            .unwrap_or_else(reasons::connection_closed_by_server)
     }
 
     /// Wakes callers and jobs if the signer has connected or disconnected.
@@ -143,11 +150,9 @@ impl Peer {
             }
             SignerConnection::Disconnected { reason, .. } => reason,
             SignerConnection::Connected { acknowledged, .. } if acknowledged < needed.read => {
-                format!("it has read the log up to {acknowledged}, {} is needed", needed.read)
+                reasons::signer_catching_up(acknowledged, needed.read)
             }
-            SignerConnection::Connected { .. } => {
-                "it has not seen the newest checkpoint yet".to_owned()
-            }
+            SignerConnection::Connected { .. } => reasons::signer_awaits_checkpoint(),
         };
         Err(SignerCallError::Unreachable { signer, reason })
     }
@@ -178,19 +183,20 @@ impl Peer {
     }
 
     /// Returns the identity key under which the governance configuration enrolls this signer.
-    pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], String> {
+    pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], Reason> {
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
         let enrollment = governance.signers.get(&self.signer);
-        let enrollment = enrollment.ok_or("the governance configuration does not enroll it")?;
+        let enrollment = enrollment.ok_or_else(|| reasons::signer_not_enrolled(self.signer))?;
         if enrollment.is_offline() {
-            return Err("the governance configuration enrolls it as an offline signer".to_owned());
+            return Err(reasons::signer_enrolled_as_air_gapped());
         }
-        enrollment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
+        enrollment.identity_key.array().ok_or_else(reasons::signer_identity_key_malformed)
     }
 
     /// Connects to the participant of this key, including the TLS handshake.
-    pub(super) async fn connect(&self, identity_key: [u8; 32]) -> Result<Link, String> {
-        let tls = connecting(&self.tls_key, identity_key).map_err(|error| error.to_string())?;
+    pub(super) async fn connect(&self, identity_key: [u8; 32]) -> Result<Link, Reason> {
+        let tls = connecting(&self.tls_key, identity_key)
+            .map_err(|error| reasons::connect_failed(&self.address).with_diagnostic(error))?;
         let handshake = async {
             let socket = TcpStream::connect(&self.address).await?;
             socket.set_nodelay(true)?;
@@ -199,8 +205,8 @@ impl Peer {
         };
         match timeout(CONNECT_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => Ok(Link::open(stream)),
-            Ok(Err(error)) => Err(format!("{}: {error}", self.address)),
-            Err(_late) => Err(format!("{}: no connection in time", self.address)),
+            Ok(Err(error)) => Err(reasons::connect_failed(&self.address).with_diagnostic(error)),
+            Err(_late) => Err(reasons::connect_timed_out(&self.address)),
         }
     }
 }

@@ -15,11 +15,12 @@ use crate::{
     Bus,
     checkpoints::{CheckpointCache, CheckpointWatch, CosignedCheckpoint},
     jobs::gathering_time,
+    reasons,
 };
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Command, Digest, ErrorCode, Head,
+    Command, Digest, ErrorCode, Head, Reason,
     protocol::{LogEntry, SignerRequest, SignerResponse},
     signer::BuildReport,
 };
@@ -46,19 +47,20 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times();
 
 /// Why a session ended.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 enum SessionEnd {
     /// Try again.
-    #[error("{0}")]
-    Lost(String),
-    /// Try again, but a human has to do something first.
-    #[error("{reason}")]
-    Stuck { reason: String, action: &'static str },
+    Lost(Reason),
+    /// Try again, but a human has to take the reason's next step first.
+    Stuck(Reason),
     /// A human must find out which log is right.
-    #[error("{0}")]
-    OtherLog(String),
-    #[error("our own log: {0}")]
-    Log(#[from] ReadError),
+    OtherLog(Reason),
+}
+
+impl From<ReadError> for SessionEnd {
+    fn from(error: ReadError) -> Self {
+        Self::Lost(reasons::own_log_unreadable().with_diagnostic(error))
+    }
 }
 
 /// Connects again whenever a session ends. Never returns.
@@ -70,23 +72,26 @@ pub(super) async fn keep(
 ) {
     let mut pauses = BACKOFF.build();
     // Logs an outage once, not every two seconds.
-    let mut last_reason = String::new();
+    let mut last_message = None;
     loop {
         let mut reached = false;
         let Err(end) =
             session(&peer, &bus, &checkpoint_cache, head_signer.as_ref(), &mut reached).await;
-        let reason = end.to_string();
-        let signer = peer.signer;
-        if reached || reason != last_reason {
-            tracing::warn!(%signer, reason, "signer not reached");
-            last_reason.clone_from(&reason);
+        let (SessionEnd::Lost(reason) | SessionEnd::Stuck(reason) | SessionEnd::OtherLog(reason)) =
+            &end;
+        let (signer, reason) = (peer.signer, reason.clone());
+        // Compares messages, because equal reasons can have different diagnostics.
+        let message = Some(reason.to_string());
+        if reached || message != last_message {
+            tracing::warn!(%signer, %reason, "signer not reached");
+            last_message = message;
         }
         peer.set_connection(match end {
-            SessionEnd::Lost(_) | SessionEnd::Log(_) => {
-                SignerConnection::Disconnected { reason: reason.clone(), action: None }
+            SessionEnd::Lost(reason) => {
+                SignerConnection::Disconnected { reason, needs_human: false }
             }
-            SessionEnd::Stuck { reason, action } => {
-                SignerConnection::Disconnected { reason, action: Some(action) }
+            SessionEnd::Stuck(reason) => {
+                SignerConnection::Disconnected { reason, needs_human: true }
             }
             SessionEnd::OtherLog(reason) => SignerConnection::OtherLog { reason },
         });
@@ -99,12 +104,12 @@ pub(super) async fn keep(
 }
 
 /// Records in the log that the signer is not connected. The domain ignores repetitions.
-async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
+async fn record_loss(peer: &Peer, bus: &Bus, reason: Reason) {
     let enrolled = bus.read(|state| peer.enrolled(state).is_ok());
     if !enrolled {
         return;
     }
-    let command = Command::LoseSigner { signer: peer.signer, reason: reason.into() };
+    let command = Command::LoseSigner { signer: peer.signer, reason: reason.truncated_for_log() };
     if let Err(error) = bus.record(command).await {
         tracing::warn!(signer = %peer.signer, %error, "can't record whether a signer is connected");
     }
@@ -138,7 +143,7 @@ async fn session(
         is_following,
     };
     let ended = conversation.run(checkpoint_cache, head_signer, reached).await;
-    link.close("the session is over");
+    link.close();
     ended
 }
 
@@ -233,10 +238,7 @@ impl Conversation<'_> {
         // No other sender should push entries to the signer, so its head must still be the same.
         if new_head != head {
             check_is_in_our_log(self.bus, new_head).await?;
-            return Err(SessionEnd::Lost(format!(
-                "its log grew by itself to {}",
-                new_head.position
-            )));
+            return Err(SessionEnd::Lost(reasons::signer_log_grew(new_head.position)));
         }
         Ok(report)
     }
@@ -288,7 +290,7 @@ impl Conversation<'_> {
         match self.link.request(&request).await {
             Ok(SignerResponse::Witnessed { .. }) => Ok(true),
             Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.code) => {
-                Err(SessionEnd::OtherLog(refusal.to_string()))
+                Err(SessionEnd::OtherLog(refusal.reason))
             }
             Ok(SignerResponse::Refused(refusal)) => {
                 let signer = self.peer.signer;
@@ -296,8 +298,8 @@ impl Conversation<'_> {
                 tracing::warn!(%signer, size, %refusal, "a signer refused a checkpoint");
                 Ok(false)
             }
-            Ok(other) => Err(unexpected(&other)),
-            Err(error) => Err(SessionEnd::Lost(error.to_string())),
+            Ok(other) => Err(unexpected(other)),
+            Err(error) => Err(SessionEnd::Lost(error.reason())),
         }
     }
 }
@@ -320,10 +322,10 @@ async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, Ses
             Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
         }
         Ok(SignerResponse::Status { signer, .. }) => {
-            Err(SessionEnd::Lost(format!("it says that it is signer {signer}")))
+            Err(SessionEnd::Lost(reasons::signer_identity_mismatch(signer)))
         }
-        Ok(other) => Err(unexpected(&other)),
-        Err(error) => Err(SessionEnd::Lost(error.to_string())),
+        Ok(other) => Err(unexpected(other)),
+        Err(error) => Err(SessionEnd::Lost(error.reason())),
     }
 }
 
@@ -335,23 +337,16 @@ async fn check_is_in_our_log(bus: &Bus, head: Head) -> Result<(), SessionEnd> {
     let log = bus.log();
     let own = log.head().position;
     if head.position > own {
-        let reason = format!(
-            "it has read up to entry {}, but our log ends at {own}: if this log was restored, it \
-             is an older copy. Stop the server, restore the log again, and get the missing entries \
-             from the signer's copy with `strongroom-server ledger recover`",
-            head.position
-        );
+        let reason = reasons::signer_ahead_of_log(head.position, own);
         return Err(SessionEnd::OtherLog(reason));
     }
     let page = timeout(READ_TIMEOUT, log.read_from(head.position, 1)).await;
-    let page =
-        page.map_err(|_late| SessionEnd::Lost("our own log does not respond".to_owned()))??;
+    let page = page.map_err(|_late| SessionEnd::Lost(reasons::own_log_unresponsive()))??;
     let own_leaf = page.first().map(Record::leaf);
     if own_leaf == Some(head.leaf) {
         return Ok(());
     }
-    let reason =
-        format!("its entry {} has leaf {}, but ours has another", head.position, head.leaf);
+    let reason = reasons::signer_entry_differs(head.position, head.leaf);
     Err(SessionEnd::OtherLog(reason))
 }
 
@@ -383,7 +378,7 @@ async fn push(
     part: &[Record],
 ) -> Result<Head, SessionEnd> {
     let Some(last) = part.last() else {
-        return Err(SessionEnd::Lost("nothing to push".to_owned()));
+        return Err(SessionEnd::Lost(reasons::push_batch_empty()));
     };
     let expected = Head { position: last.entry.position, leaf: last.leaf() };
     let entries = part.iter().map(entry).collect::<Result<_, _>>()?;
@@ -395,21 +390,23 @@ async fn push(
             Ok(head)
         }
         Ok(SignerResponse::Status { head, .. }) => {
-            let reason = format!(
-                "it was given entry {} with leaf {}, and returns {} with {}",
-                expected.position, expected.leaf, head.position, head.leaf
+            let reason = reasons::signer_head_mismatch(
+                expected.position,
+                expected.leaf,
+                head.position,
+                head.leaf,
             );
             Err(SessionEnd::OtherLog(reason))
         }
-        Ok(other) => Err(unexpected(&other)),
-        Err(error) => Err(SessionEnd::Lost(error.to_string())),
+        Ok(other) => Err(unexpected(other)),
+        Err(error) => Err(SessionEnd::Lost(error.reason())),
     }
 }
 
 fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
     let text = |bytes: &[u8]| {
         String::from_utf8(bytes.to_vec()).map_err(|_binary| {
-            let reason = format!("our entry {} is not text", record.entry.position);
+            let reason = reasons::own_entry_not_utf8(record.entry.position);
             SessionEnd::Lost(reason)
         })
     };
@@ -418,34 +415,29 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
 
 /// Returns how the session ends after a response that isn't the expected one.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
-fn unexpected(response: &SignerResponse) -> SessionEnd {
+fn unexpected(response: SignerResponse) -> SessionEnd {
     match response {
         // The signer was restarted meanwhile, and needs earlier entries again.
         SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerLogBehind => {
-            SessionEnd::Lost(refusal.to_string())
+            SessionEnd::Lost(refusal.reason)
         }
         SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerClock => {
-            SessionEnd::Stuck {
-                reason: refusal.to_string(),
-                action: "correct the clock that is wrong (docs/operate/problems.md)",
-            }
+            SessionEnd::Stuck(reasons::signer_clock_disagrees(refusal.reason))
         }
         SignerResponse::Refused(refusal)
             if matches!(refusal.code, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
         {
-            SessionEnd::Stuck {
-                reason: refusal.to_string(),
-                action: "update the signer to the server's version (docs/operate/problems.md)",
-            }
+            SessionEnd::Stuck(reasons::signer_needs_update(refusal.reason))
         }
         // All other rules mean that the signer refuses an entry of our log.
-        SignerResponse::Refused(refusal) => SessionEnd::OtherLog(refusal.to_string()),
-        SignerResponse::Unavailable { reason } => SessionEnd::Lost(reason.clone()),
-        SignerResponse::Corrupt { reason, .. } => SessionEnd::Stuck {
-            reason: format!("corrupt: {reason}"),
-            action: "repair what the signer says, then restart it (docs/operate/problems.md)",
-        },
-        _ => SessionEnd::Lost("it sent a response that doesn't fit the request".to_owned()),
+        SignerResponse::Refused(refusal) => SessionEnd::OtherLog(refusal.reason),
+        SignerResponse::Unavailable { reason } => {
+            SessionEnd::Lost(reasons::signer_reports_unavailable().with_diagnostic(reason))
+        }
+        SignerResponse::Corrupt { reason, .. } => {
+            SessionEnd::Stuck(reasons::signer_reports_corruption(reason))
+        }
+        _ => SessionEnd::Lost(reasons::response_unexpected()),
     }
 }
 
@@ -456,15 +448,17 @@ mod tests {
 
     #[test]
     fn an_alert_says_what_a_user_must_do_for_a_signer() {
-        let refused = |code| unexpected(&SignerResponse::Refused(Refusal::new(code, "reason")));
+        let refused = |code| {
+            unexpected(SignerResponse::Refused(Refusal::new(code, reasons::key_not_found())))
+        };
         for (code, expected) in [
-            (ErrorCode::SignerVersion, "update the signer"),
-            (ErrorCode::SignerProtocol, "update the signer"),
-            (ErrorCode::SignerClock, "correct the clock"),
+            (ErrorCode::SignerVersion, "signer_needs_update"),
+            (ErrorCode::SignerProtocol, "signer_needs_update"),
+            (ErrorCode::SignerClock, "signer_clock_disagrees"),
         ] {
             let end = refused(code);
             let is_expected = matches!(
-                end, SessionEnd::Stuck { action, .. } if action.starts_with(expected)
+                &end, SessionEnd::Stuck(reason) if reason.code() == expected
             );
             assert!(is_expected, "{code}: {end:?}");
         }

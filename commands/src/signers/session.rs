@@ -2,13 +2,14 @@
 //! their partial signatures. The server sees no key share and no nonce.
 
 use super::{SignerCallError, Signers};
+use crate::reasons;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_chains::threshold::{
     ByParticipant, CombineError, PublicKey, SigningPayload, combine, signing_rounds,
 };
 use strongroom_domain::{
-    Bytes, SignerId,
+    Bytes, Reason, SignerId,
     key::{ActiveKey, Protocol},
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
 };
@@ -34,24 +35,26 @@ pub(crate) enum SessionError {
     /// These signers didn't do their part, so no signature exists.
     Interrupted(BTreeMap<SignerId, SessionFailure>),
     /// All signers sent their partial signatures, but these make no signature. Nothing shows who is at fault.
-    Invalid(String),
+    Invalid(Reason),
     /// The same, but the reason is known: `culprit` is proven at fault, or the key's public data is wrong if there is
     /// none.
-    Wrong { reason: String, culprit: Option<SignerId> },
+    Wrong { reason: Reason, culprit: Option<SignerId> },
     /// The log has no such key, or the key can't sign this.
-    Unsignable(String),
+    Unsignable(Reason),
 }
 
 /// Returns why a signer didn't do its part.
-pub(crate) fn describe_failure(signer: SignerId, response: SessionFailure) -> String {
+pub(crate) fn describe_failure(signer: SignerId, response: SessionFailure) -> Reason {
     let reason = match response {
-        Err(error) => return error.to_string(),
-        Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),
-        Ok(SignerResponse::Unavailable { reason }) => reason,
-        Ok(SignerResponse::Corrupt { reason, .. }) => reason.to_string(),
-        Ok(_) => "it sent a response that doesn't fit the request".to_owned(),
+        Err(error) => return error.reason(),
+        Ok(SignerResponse::Refused(refusal)) => refusal.reason,
+        Ok(SignerResponse::Unavailable { reason }) => {
+            reasons::signer_reports_unavailable().with_diagnostic(reason)
+        }
+        Ok(SignerResponse::Corrupt { reason, .. }) => reason,
+        Ok(_) => reasons::response_unexpected(),
     };
-    format!("signer {signer}: {reason}")
+    reasons::signer_problem(signer, reason)
 }
 
 /// A FROST signer verifies its own partial signatures only when a transfer's session is repeated. So
@@ -74,7 +77,7 @@ impl SigningSession<'_> {
         if let Err(SessionError::Wrong { reason, culprit: Some(signer) }) = &result
             && excuses_first_fault(self.work, self.key.plan.protocol)
         {
-            tracing::warn!(%signer, reason, "a partial signature is invalid, so its session is repeated");
+            tracing::warn!(%signer, %reason, "a partial signature is invalid, so its session is repeated");
             return self.run_once(signers).await;
         }
         result
@@ -83,7 +86,7 @@ impl SigningSession<'_> {
     async fn run_once(&self, signers: &Signers) -> Result<Vec<[u8; 64]>, SessionError> {
         let protocol = self.key.plan.protocol;
         let Some(rounds) = signing_rounds(protocol) else {
-            let reason = format!("a {} key has no shares", protocol.name());
+            let reason = reasons::protocol_not_threshold(protocol.name());
             return Err(SessionError::Unsignable(reason));
         };
         let id = Bytes(Uuid::new_v4().as_bytes().to_vec());
@@ -105,9 +108,7 @@ impl SigningSession<'_> {
         });
         match combining.await {
             Ok(combined) => combined.map_err(|error| self.session_error(&error)),
-            Err(_panic) => {
-                Err(SessionError::Invalid("the task that combines them panicked".to_owned()))
-            }
+            Err(_panic) => Err(SessionError::Invalid(reasons::combining_panicked())),
         }
     }
 
@@ -163,15 +164,21 @@ impl SigningSession<'_> {
     }
 
     fn session_error(&self, error: &CombineError) -> SessionError {
-        let reason = error.to_string();
         match error {
-            CombineError::Culprit { participant, .. } => {
-                let culprit = self.key.participants.get(participant).copied();
-                SessionError::Wrong { reason, culprit }
+            CombineError::Culprit { participant, reason } => SessionError::Wrong {
+                reason: reasons::participant_sent_invalid_message(*participant)
+                    .with_diagnostic(reason),
+                culprit: self.key.participants.get(participant).copied(),
+            },
+            CombineError::OtherKey => {
+                SessionError::Wrong { reason: reasons::key_package_of_other_key(), culprit: None }
             }
-            CombineError::OtherKey => SessionError::Wrong { reason, culprit: None },
-            CombineError::Invalid(_) => SessionError::Invalid(reason),
-            CombineError::Unsignable(_) | CombineError::Key(_) => SessionError::Unsignable(reason),
+            CombineError::Invalid(_) => {
+                SessionError::Invalid(reasons::signing_session_failed().with_diagnostic(error))
+            }
+            CombineError::Unsignable(_) | CombineError::Key(_) => {
+                SessionError::Unsignable(reasons::signing_session_failed().with_diagnostic(error))
+            }
         }
     }
 }

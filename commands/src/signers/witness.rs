@@ -5,7 +5,10 @@ use super::{
     SignerCallError,
     peer::{Needed, Peer},
 };
-use crate::checkpoints::{CosignOutcome, Submission, Witness};
+use crate::{
+    checkpoints::{CosignOutcome, Submission, Witness},
+    reasons,
+};
 use std::sync::Arc;
 use strongroom_domain::{
     ErrorCode,
@@ -23,9 +26,11 @@ impl SignerWitness {
         let needed = Needed { read: submission.size, seen_checkpoint: 0 };
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
-            Err(SignerCallError::OtherLog { reason, .. }) => return CosignOutcome::Fork(reason),
+            Err(SignerCallError::OtherLog { reason, .. }) => {
+                return CosignOutcome::Fork(reason.to_string());
+            }
             Err(SignerCallError::Unreachable { reason, .. }) => {
-                return CosignOutcome::Unavailable(reason);
+                return CosignOutcome::Unavailable(reason.to_string());
             }
             Err(error) => return CosignOutcome::Unavailable(error.to_string()),
         };
@@ -46,18 +51,15 @@ impl SignerWitness {
             SignerResponse::Cosigned { signature } => CosignOutcome::Cosigned(signature),
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.code) => {
-                let reason = refusal.to_string();
-                self.peer.report_other_log(reason.clone());
-                CosignOutcome::Fork(reason)
+                self.peer.report_other_log(refusal.reason.clone());
+                CosignOutcome::Fork(refusal.to_string())
             }
             SignerResponse::Refused(refusal) => CosignOutcome::Refused(refusal.to_string()),
             SignerResponse::Unavailable { reason } => CosignOutcome::Unavailable(reason),
             SignerResponse::Corrupt { reason, .. } => {
-                CosignOutcome::Refused(format!("corrupt: {reason}"))
+                CosignOutcome::Refused(reasons::signer_reports_corruption(reason).to_string())
             }
-            _ => {
-                CosignOutcome::Refused("it sent a response that doesn't fit the request".to_owned())
-            }
+            _ => CosignOutcome::Refused(reasons::response_unexpected().to_string()),
         }
     }
 }

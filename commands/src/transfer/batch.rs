@@ -3,7 +3,10 @@
 //! gathered again.
 
 use super::{Transfers, plan::build_first_attempt, trusted_participants};
-use crate::worker::{Next, StateReason, StepError, after};
+use crate::{
+    reasons,
+    worker::{Next, StateReason, StepError, after},
+};
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
@@ -67,7 +70,7 @@ impl Transfers {
         let now = self.bus.now();
         let ends_at = *gathering.ends_at.get_or_insert_with(|| after(now, *delay));
         if now < ends_at && gathering.waiting.len() < MAX_MEMBERS {
-            let reason = "it waits for other payments that can share its transaction";
+            let reason = reasons::awaiting_batch();
             return Ok(Some(Next::Wait(StateReason::new(reason).until(ends_at))));
         }
         if let Some(next) = self.derive_change_address(wallet).await? {
@@ -107,9 +110,10 @@ impl Transfers {
         let estimate = Estimate::Succeeds { gas: 0 };
         let planned =
             build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;
-        let (PlannedTx { unsigned, fee }, spends) = planned.map_err(StepError::unavailable)?;
+        let (PlannedTx { unsigned, fee }, spends) =
+            planned.map_err(|error| StepError::Unavailable(error.reason()))?;
         let Spends::Utxos(utxos) = spends else {
-            return Err(StepError::Failed("a batch must spend UTXOs".to_owned().into()));
+            return Err(StepError::Failed(reasons::batch_plan_without_utxos()));
         };
         let key = payer.key.plan.key;
         let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };

@@ -4,11 +4,12 @@
 use super::{SHORT_WAIT, Transfers, destination::address_at, sign::Signing};
 use crate::{
     allowances::request_internal_transfer,
+    reasons,
     worker::{Next, StepError},
 };
 use strongroom_chains::Estimate;
 use strongroom_domain::{
-    AddressPath, AssetAmounts, ErrorCode, Intent, State, Timestamp, Txid,
+    AddressPath, AssetAmounts, ErrorCode, Intent, Reason, State, Timestamp, Txid,
     audit::check_member,
     check_allowance,
     deposit::BlockRef,
@@ -30,24 +31,24 @@ pub(super) fn lacks_grant(state: &State, intent: &Intent) -> bool {
 }
 
 /// Returns why a call can't be planned yet because of an allowance.
-fn awaited_allowance(state: &State, intent: &Intent, estimate: &Estimate) -> Option<String> {
+fn awaited_allowance(state: &State, intent: &Intent, estimate: &Estimate) -> Option<Reason> {
     let Some(allowance) = state.allowances.get(&intent.transfer) else {
         let earlier = earlier_allowance(state, intent)?;
-        return Some(format!("the allowance of call {earlier} must be revoked first"));
+        return Some(reasons::awaiting_earlier_revocation(earlier));
     };
     // The call succeeds once a block has the grant, so it needn't wait for confirmations.
     let is_under_way = state.transfers.get(&allowance.grant).is_some_and(|grant| !grant.is_over());
     let is_awaited = check_allowance(state, intent.transfer).is_err()
         || (is_under_way && matches!(estimate, Estimate::Fails { .. }));
-    is_awaited.then(|| format!("its allowance, transfer {}", allowance.grant))
+    is_awaited.then(|| reasons::awaiting_allowance(allowance.grant))
 }
 
 /// Returns why a grant or its call must end unsigned: the other one has ended, or the contract shouldn't keep the
 /// allowance. A freeze lets other transfers wait, but ends such a call, because the contract may have been hacked.
-fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Option<String> {
+fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Option<Reason> {
     if let Some(call) = granted_call(state, request) {
         let has_ended = state.transfers.get(&call).is_none_or(Transfer::is_over);
-        return has_ended.then(|| "its call has ended".to_owned());
+        return has_ended.then(reasons::grant_call_ended);
     }
     request.intent.allowance_token(&state.governance.in_force().ok()?.policy.tokens)?;
     let allowance = state.allowances.get(&request.intent.transfer);
@@ -55,10 +56,7 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
         let grant = state.transfers.get(&allowance.grant);
         let has_failed = grant.is_some_and(|grant| grant.is_over() && !grant.is_confirmed());
         if has_failed || allowance.is_over || allowance.revocation.is_some() {
-            return Some(format!(
-                "its allowance has failed or ended: see transfer {}",
-                allowance.grant
-            ));
+            return Some(reasons::call_allowance_ended(allowance.grant));
         }
     }
     // An offline signer may have signed an attempt in time, so only signers can tell whether its approval has expired.
@@ -67,7 +65,7 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
     let refusal = check_member(state, request.intent.transfer, now, valid_at).err()?;
     let can_wait = matches!(refusal.code, ErrorCode::ScreeningMissing | ErrorCode::TimeLock)
         || (refusal.code == ErrorCode::Frozen && allowance.is_none());
-    (!can_wait).then(|| refusal.to_string())
+    (!can_wait).then_some(refusal.reason)
 }
 
 impl Transfers {
@@ -116,10 +114,7 @@ impl Transfers {
         });
         for attempts in &earlier_calls {
             if !self.is_in_block(attempts).await? {
-                let reason = format!(
-                    "the wallet's last call, transfer {}",
-                    attempts.request.intent.transfer
-                );
+                let reason = reasons::awaiting_earlier_call(attempts.request.intent.transfer);
                 return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
             }
         }
@@ -163,18 +158,9 @@ impl Transfers {
         let mut approved = AssetAmounts::from([(intent.asset, intent.amount)]);
         approved.remove(&intent.network.native_asset());
         let Some(taken) = taken.filter(|taken| *taken != approved) else { return Ok(None) };
-        let describe = |sums: &AssetAmounts| {
-            let parts: Vec<_> =
-                sums.iter().map(|(asset, sum)| tokens.display_amount(*sum, *asset)).collect();
-            if parts.is_empty() { "no tokens".to_owned() } else { parts.join(" and ") }
-        };
-        let reason = format!(
-            "the call took {}, but users approved {}",
-            describe(&taken),
-            describe(&approved)
-        );
-        let action = "freeze the contract, and find out why. Some blocks later, the call is booked as \
-                      approved, and reconciliation records the discrepancy";
-        Ok(Some(self.alert(reason, Role::Officer, action)))
+        let amounts =
+            |sums: &AssetAmounts| sums.iter().map(|(asset, sum)| asset.amount(*sum)).collect();
+        let reason = reasons::call_took_unapproved_tokens(amounts(&taken), amounts(&approved));
+        Ok(Some(self.alert(reason, Role::Officer)))
     }
 }

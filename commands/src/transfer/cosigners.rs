@@ -14,8 +14,7 @@ use super::{
     watch::Watching,
 };
 use crate::{
-    ChainNodes, lookup,
-    signers::builds::ADMIT_OR_UPDATE,
+    ChainNodes, lookup, reasons,
     worker::{Next, StateReason, StepError},
 };
 use futures::future::join_all;
@@ -34,7 +33,8 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, Network, Refusal, SignerId, Spends, State, TransferId, check_frozen,
+    Bytes, Command, ErrorCode, Network, Reason, Refusal, SignerId, Spends, State, TransferId,
+    check_frozen,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     policy::Label,
@@ -96,7 +96,7 @@ pub enum PsbtError {
     CosignerSet(#[from] CosignerSetError),
 }
 
-fn refuse<T>(code: ErrorCode, reason: &str) -> Result<T, PsbtError> {
+fn refuse<T>(code: ErrorCode, reason: Reason) -> Result<T, PsbtError> {
     Err(Refusal::new(code, reason).into())
 }
 
@@ -104,7 +104,7 @@ impl StoredAttempt {
     /// Loads the attempt that is being signed.
     pub fn load(state: &State, id: TransferId) -> Result<Self, PsbtError> {
         let Some(transfer) = state.transfers.get(&id) else {
-            return refuse(ErrorCode::TransferState, "there is no such transfer");
+            return refuse(ErrorCode::TransferState, reasons::transfer_not_found());
         };
         let Transfer::Signing(attempts) = transfer else { return Ok(transfer.wrong_state()?) };
         let key = lookup::key(state, attempts.current.key)?.active()?.clone();
@@ -116,7 +116,7 @@ impl StoredAttempt {
                 partials: attempts.partials.clone(),
             }),
             KeyScheme::Threshold | KeyScheme::SingleKey => {
-                let reason = "it pays from no multisig wallet, so only signers sign it";
+                let reason = reasons::psbt_needs_multisig_wallet();
                 refuse(ErrorCode::TransferState, reason)
             }
         }
@@ -140,7 +140,7 @@ impl StoredAttempt {
     /// Parses the attempt, and verifies each signature.
     pub fn parse(&self) -> Result<MultisigAttempt, PsbtError> {
         let Ok(chain) = Chain::for_network(self.network) else {
-            return refuse(ErrorCode::TransferState, "its network has no multisig wallets");
+            return refuse(ErrorCode::TransferState, reasons::psbt_needs_multisig_wallet());
         };
         let unsigned = UnsignedTx::parse(chain, self.current.unsigned.as_slice())?;
         let partials = self.partials.iter().map(|(place, signatures)| {
@@ -241,15 +241,14 @@ pub(super) async fn plan_multisig(
     let selected = Selected::new(payer, request, tx_params)?;
     let mut previous_transactions = BTreeMap::new();
     for utxo in selected.unproven() {
-        let no_node = || PlanError::NotYet(format!("no node of {network} is configured").into());
+        let no_node = || PlanError::NotYet(reasons::node_not_configured(network));
         let raw = bitcoin_node(nodes, network).ok_or_else(no_node)?.previous(&utxo.outpoint).await;
-        let not_found = || {
-            PlanError::NotYet(strongroom_domain::reasons::plan_previous_transaction_missing(
-                &utxo.outpoint,
-            ))
-        };
+        let not_found =
+            || PlanError::NotYet(reasons::plan_previous_transaction_missing(&utxo.outpoint));
         let raw = raw
-            .map_err(|error| PlanError::NotYet(error.to_string().into()))?
+            .map_err(|error| {
+                PlanError::NotYet(reasons::node_request_failed().with_diagnostic(error))
+            })?
             .ok_or_else(not_found)?;
         previous_transactions.insert(utxo.outpoint.clone(), Bytes(raw));
     }
@@ -298,9 +297,7 @@ impl Transfers {
                 match partial {
                     Ok(partial) => {
                         let logged = to_log(attempt.number, &partial).ok_or_else(|| {
-                            StepError::Failed(
-                                format!("signer {signer} has an invalid place").into(),
-                            )
+                            StepError::Failed(reasons::signer_position_invalid(signer))
                         })?;
                         let command = Command::RecordPartial { transfer: id, partial: logged };
                         self.execute(command).await?;
@@ -386,8 +383,7 @@ impl Transfers {
         position: u64,
     ) -> (SignerId, Result<PartialSignatures, SignerFailure>) {
         // The signer may only be broken, so an invalid signature counts like none, and others are asked instead.
-        let invalid =
-            || SignerFailure::Unavailable(format!("signer {signer} gave no valid signature"));
+        let invalid = || SignerFailure::Unavailable(reasons::partial_signature_rejected());
         let partial = self.sign_alone(attempts, signer, position).await.and_then(|signatures| {
             let place = attempt.cosigner_set.signers.get(&signer).copied().ok_or_else(invalid)?;
             let partial = PartialSignatures { place, signatures: signatures.ok_or_else(invalid)? };
@@ -417,22 +413,13 @@ impl Transfers {
             .cosigners
             .iter()
             .filter(|(_, place)| has_not_signed(place))
-            .map(|(name, _)| name.to_string())
+            .map(|(name, _)| name.clone())
             .collect();
         let signed = attempt.partials.len();
         let threshold = attempt.threshold();
-        let mut reason = format!("{signed} of {threshold} cosigners have signed");
+        let mut reason = reasons::multisig_incomplete(signed, threshold, &signers, &others);
         if self.has_expired(attempts) {
-            reason.push_str("; the approval has expired");
-        }
-        if !signers.is_empty() {
-            let names: Vec<_> = signers.iter().map(ToString::to_string).collect();
-            reason = format!("{reason}; signers that have not: {}", names.join(", "));
-        }
-        if others.is_empty() {
-            reason.push_str("; no other cosigner is left");
-        } else {
-            reason = format!("{reason}; cosigners who can still sign: {}", others.join(", "));
+            reason = reasons::multisig_approval_expired(reason);
         }
         let missing = attempt.missing_cosigners();
         // A signer whose build isn't admitted is skipped, unless the attempt names it already.
@@ -443,20 +430,21 @@ impl Transfers {
             return self.signers.missing(reason, &awaited);
         }
         if signers.len().saturating_add(others.len()) >= missing {
-            let (role, action) = if awaited.len().saturating_add(others.len()) >= missing {
-                (Role::Initiator, "export the PSBT, let a cosigner sign it, and import it again")
+            let (role, reason) = if awaited.len().saturating_add(others.len()) >= missing {
+                (Role::Initiator, reasons::awaiting_external_cosigners(reason))
             } else {
-                (Role::Administrator, ADMIT_OR_UPDATE)
+                (Role::Administrator, reasons::admitted_build_needed(reason))
             };
-            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alert_with(role, action)));
+            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alert(role)));
         }
         // If an attempt was ever signed, it may be on the chain, so only a quorum can end the transfer.
         if attempts.complete.is_empty() && attempts.returns.is_none() {
             let transfer = attempts.request.intent.transfer;
             return self.give_up(transfer, attempts, reason, signing).await;
         }
-        let action = "propose to cancel the transfer";
-        Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
+        Ok(Next::Wait(
+            StateReason::new(reasons::multisig_unsignable(reason)).alert(Role::Initiator),
+        ))
     }
 
     /// Looks for an attempt that cosigners completed and submitted with their own software, and records the first that a
@@ -485,8 +473,7 @@ impl Transfers {
             };
             let signed = unsigned.check_signed(&Bytes(raw)).map_err(|error| {
                 StepError::Failed(
-                    format!("a node has attempt {attempt}, which others submitted, but: {error}")
-                        .into(),
+                    reasons::external_broadcast_invalid(attempt).with_diagnostic(error),
                 )
             })?;
             tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "others submitted it");

@@ -3,14 +3,14 @@
 //! of these responses.
 
 use super::{call::lacks_grant, plan::build_first_attempt};
-use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
+use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, reasons, worker::StepError};
 use std::time::Duration;
 use strongroom_chains::{
     Estimate, Payer, Payment, PlanError, WalletContext, family, key_address, min_payment,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, Refusal, State,
-    Timestamp, UserId, WalletId, decide, evaluate_policy,
+    Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, Reason, Refusal,
+    State, Timestamp, UserId, WalletId, decide, evaluate_policy,
     policy::{PolicyRule, RuleEffect},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
@@ -32,7 +32,7 @@ pub enum FeeEstimate {
     /// The most that the transaction would cost if it were planned now.
     Planned(Amount),
     /// The reason why the outcome can't be predicted.
-    Unknown(String),
+    Unknown(Reason),
 }
 
 /// Returns whether a payment goes to a contract, which its approvers read.
@@ -42,7 +42,7 @@ pub async fn pays_contract(nodes: &ChainNodes, intent: &Intent) -> Result<bool, 
         return Ok(false);
     }
     let unavailable = |reason: String| CommandError::Unavailable { reason };
-    let missing = || unavailable(format!("no node of {network} is configured"));
+    let missing = || unavailable(reasons::node_not_configured(network).to_string());
     let node = nodes.node(network).ok_or_else(missing)?;
     let has_code = node.has_code(&intent.destination).await;
     has_code.map_err(|error| unavailable(error.to_string()))
@@ -67,7 +67,7 @@ pub async fn check_payment(
     });
     match transfer {
         Some(transfer) => estimate_fee(bus, nodes, &transfer).await,
-        None => Ok(FeeEstimate::Unknown("the transfer would be refused".to_owned())),
+        None => Ok(FeeEstimate::Unknown(reasons::fee_unknown_request_refused())),
     }
 }
 
@@ -170,30 +170,25 @@ async fn estimate_fee(
     transfer: &TransferRequest,
 ) -> Result<FeeEstimate, Refusal> {
     let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, transfer)).await;
-    let timed_out =
-        |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned().into()));
+    let timed_out = |_| Err(StepError::Unavailable(reasons::step_timed_out(NODE_TIMEOUT)));
     let reason = match planned.unwrap_or_else(timed_out) {
         // An order to our own node offers the whole max fee.
-        Ok(Ok(_)) if transfer.intent.network.has_own_node() => {
-            "the fee depends on the route, which the node finds only when it pays".to_owned()
-        }
+        Ok(Ok(_)) if transfer.intent.network.has_own_node() => reasons::fee_depends_on_route(),
         Ok(Ok(_)) if bus.read(|state| lacks_grant(state, &transfer.intent)) => {
-            "the call can be tried only when it has its allowance, after the approval".to_owned()
+            reasons::fee_needs_allowance()
         }
         Ok(Err(PlanError::WouldFail(reason))) if transfer.is_call() => {
-            let reason = format!(
-                "the node expects the call to fail: {reason}. Check its values and its amount"
-            );
+            let reason = reasons::requested_call_would_fail(reason);
             return Err(Refusal::new(ErrorCode::DestinationRejects, reason));
         }
         Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
         Ok(Err(plan_error)) => match refusal(plan_error) {
             Some(refusal) => return Err(refusal),
-            None => "the wallet's funds aren't free at the moment".to_owned(),
+            None => reasons::fee_unknown_funds_reserved(),
         },
         Err(error) => {
             tracing::warn!(%error, "can't determine whether a payment would succeed");
-            "the network's node can't be asked, or the wallet's key can't be used".to_owned()
+            reasons::fee_estimate_unavailable()
         }
     };
     Ok(FeeEstimate::Unknown(reason))
@@ -218,23 +213,16 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
         // Change, or funds that other transfers have reserved, can be there by then.
         PlanError::NotYet(_) | PlanError::Expired => return None,
         PlanError::WouldFail(reason) => {
-            let reason = format!(
-                "the node expects the payment to fail: {reason}. Ask the payee to accept it, or change \
-                 the destination or the amount"
-            );
-            (ErrorCode::DestinationRejects, reason)
+            (ErrorCode::DestinationRejects, reasons::requested_withdrawal_would_fail(reason))
         }
-        PlanError::AboveMaxFee(reason) => (
-            ErrorCode::MaxFee,
-            format!(
-                "the network takes more now, so name a higher max fee if the policy allows one, or wait: {reason}"
-            ),
-        ),
+        PlanError::AboveMaxFee(reason) => {
+            (ErrorCode::MaxFee, reasons::requested_max_fee_too_low(reason))
+        }
         PlanError::TooLarge(reason) => {
-            (ErrorCode::AmountInvalid, format!("{reason}: pay in several smaller transfers"))
+            (ErrorCode::AmountInvalid, reasons::requested_withdrawal_too_large(reason))
         }
         PlanError::Impossible(reason) => {
-            (ErrorCode::WalletFunds, format!("the wallet can't pay this now: {reason}"))
+            (ErrorCode::WalletFunds, reasons::requested_withdrawal_impossible(reason))
         }
     };
     Some(Refusal::new(code, reason))
@@ -282,7 +270,12 @@ pub(super) fn address_at(
 ) -> Result<Address, Refusal> {
     let WalletContext { active_wallet, key, .. } = WalletContext::from_state(state, wallet)?;
     let address = key_address(key, active_wallet.network, path);
-    address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
+    address.map_err(|error| {
+        Refusal::new(
+            ErrorCode::KeyState,
+            reasons::wallet_address_underivable().with_diagnostic(error),
+        )
+    })
 }
 
 /// The amount that arrives if the transfer costs its whole max fee.

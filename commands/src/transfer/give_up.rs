@@ -2,10 +2,13 @@
 //! signature may exist, and only a cancellation on the chain makes the payment impossible.
 
 use super::{Transfers, replace::leaves_gap, sign::Signing};
-use crate::worker::{Next, StepError, after};
+use crate::{
+    reasons,
+    worker::{Next, StepError, after},
+};
 use futures::future::join_all;
 use strongroom_domain::{
-    ErrorCode, Refusal, SignerId, TransferId, approval_message,
+    ErrorCode, Reason, Refusal, SignerId, TransferId, approval_message,
     audit::check_member,
     check_request_frozen, check_trusted,
     protocol::{SignerRequest, SignerResponse},
@@ -30,7 +33,7 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        reason: String,
+        reason: Reason,
         signing: &mut Signing,
     ) -> Result<Next, StepError> {
         // Cosigners can't abstain. And if the transfer left a gap in the account nonces, later transactions of its
@@ -65,15 +68,8 @@ impl Transfers {
         if now >= until {
             return self.cancel(id, attempts, &reason).await;
         }
-        let silent: Vec<_> = silent.iter().map(ToString::to_string).collect();
-        Err(StepError::Unavailable(
-            format!(
-                "{reason}; it is canceled on its chain at {until}, or when an officer quarantines \
-             them, unless these signers abstain before: {}",
-                silent.join(", ")
-            )
-            .into(),
-        ))
+
+        Err(StepError::Unavailable(reasons::awaiting_abstentions(silent, until, reason)))
     }
 
     /// Ends an unsigned batch with a member that signers would refuse, so that the others don't wait for it. All are
@@ -109,7 +105,7 @@ impl Transfers {
         signing.may_be_signed =
             responses.iter().any(|response| matches!(response, Err(Missing::ForGood)));
         let Ok(abstentions) = responses.into_iter().collect() else { return Ok(None) };
-        self.fail(id, refusal.to_string(), abstentions).await.map(Some)
+        self.fail(id, refusal.reason, abstentions).await.map(Some)
     }
 
     /// Returns the response of every signer that an attempt named.
@@ -129,9 +125,9 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        reason: &str,
+        reason: &Reason,
     ) -> Result<Next, StepError> {
-        tracing::warn!(transfer = %id, reason, "the transfer is canceled on its chain");
+        tracing::warn!(transfer = %id, %reason, "the transfer is canceled on its chain");
         self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await
     }
 

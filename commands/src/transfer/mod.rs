@@ -46,6 +46,7 @@ use crate::{
     Bus, ChainNodes, CommandError,
     chain_nodes::no_node,
     checkpoints::Checkpoints,
+    reasons,
     screenings::wait_for_observers,
     signers::Signers,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
@@ -56,7 +57,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId,
+    Command, ErrorCode, Network, Reason, Refusal, Stream, TransferId, WalletId,
     attestation::AttestedFact,
     check_request_frozen,
     deposit::BlockRef,
@@ -283,10 +284,7 @@ impl Transfers {
         returns: Option<ReturnPurpose>,
     ) -> Option<StateReason> {
         let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
-        Some(
-            StateReason::new(refusal.to_string())
-                .alert_with(Role::Initiator, "propose to lift the freeze"),
-        )
+        Some(StateReason::new(reasons::transfer_frozen(refusal.reason)).alert(Role::Initiator))
     }
 
     /// Returns the wait for a result of compliance that has become too old, or is not clear any
@@ -329,7 +327,7 @@ impl Transfers {
             return None;
         }
         let end = request.released_at().filter(|end| self.bus.now() < *end)?;
-        Some(StateReason::new(format!("its time lock ends at {end}")).until(end))
+        Some(StateReason::new(reasons::awaiting_time_lock(end)).until(end))
     }
 
     /// Runs a command of the server, or waits if observers must agree first. The next step reads what has changed.
@@ -344,18 +342,13 @@ impl Transfers {
     }
 
     /// Waits for something that ends without the server, for `delay` at most.
-    fn wait(&self, delay: Duration, reason: impl Into<strongroom_domain::Reason>) -> StateReason {
+    fn wait(&self, delay: Duration, reason: Reason) -> StateReason {
         StateReason::new(reason).until(after(self.bus.now(), delay))
     }
 
     /// Waits with an alert, and looks regularly whether the cause is gone.
-    fn alert(
-        &self,
-        reason: impl Into<strongroom_domain::Reason>,
-        role: Role,
-        action: impl Into<String>,
-    ) -> Next {
-        Next::Wait(self.wait(self.settings.look_every, reason).alert_with(role, action))
+    fn alert(&self, reason: Reason, role: Role) -> Next {
+        Next::Wait(self.wait(self.settings.look_every, reason).alert(role))
     }
 
     fn node(&self, network: Network) -> Result<&dyn ChainNode, StepError> {
@@ -366,8 +359,8 @@ impl Transfers {
     /// they spend, so it would reject them.
     fn tip(&self, network: Network) -> Result<BlockRef, StepError> {
         let unknown = || {
-            let reason = format!("the node of {network} has not responded yet, or is behind");
-            StepError::Unavailable(reason.into())
+            let reason = reasons::node_tip_unknown(network);
+            StepError::Unavailable(reason)
         };
         self.nodes.last_tip(network).ok_or_else(unknown)
     }
@@ -376,16 +369,13 @@ impl Transfers {
 /// Adds to a wait that a reorg has undone the transfer's confirmation, and that the recipient must be told.
 fn undone_wait(wait: StateReason, block: &BlockRef) -> StateReason {
     let BlockRef { height, hash } = block;
-    let reason = format!(
-        "a reorg has undone the transfer, which was in block {hash} at height {height}: {}",
-        wait.reason
-    );
-    let action = "tell the recipient; if the transfer doesn't confirm again, propose to cancel it";
-    StateReason { reason: reason.into(), ..wait }.alert_with(Role::Initiator, action)
+    let reason = reasons::confirmation_reverted(hash, *height, wait.reason);
+    StateReason { reason, ..wait }.alert(Role::Initiator)
 }
 
 /// Waits until a quorum decides whether a quarantined key is used again.
 fn wait_for_key(refusal: &Refusal) -> Next {
-    let action = "propose to release the key, or to replace the wallet";
-    Next::Wait(StateReason::new(refusal.to_string()).alert_with(Role::Initiator, action))
+    Next::Wait(
+        StateReason::new(reasons::transfer_key_unusable(&refusal.reason)).alert(Role::Initiator),
+    )
 }

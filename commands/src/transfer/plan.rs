@@ -7,9 +7,8 @@ use super::{
 };
 use crate::{
     ChainNodes,
-    chain_nodes::no_node,
     lookup::{self, active_wallet},
-    signers::builds::ADMIT_OR_UPDATE,
+    reasons,
     worker::{Next, StateReason, StepError},
 };
 use futures::poll;
@@ -20,7 +19,7 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payer, PlanError, PlannedTx, TxParams, key_address, planner};
 use strongroom_domain::{
-    Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
+    Command, Intent, Reason, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{Abstention, AttemptAuthorized, TransferRequest},
@@ -64,16 +63,16 @@ pub(super) async fn build_first_attempt(
     };
     let node = nodes
         .node(network)
-        .ok_or_else(|| PlanError::NotYet(no_node(network).to_string().into()))?;
+        .ok_or_else(|| PlanError::NotYet(reasons::node_not_configured(network)))?;
     let (PlannedTx { unsigned, .. }, _) = &planned;
     match node
         .simulate(unsigned)
         .await
-        .map_err(|error| PlanError::NotYet(error.to_string().into()))?
+        .map_err(|error| PlanError::NotYet(reasons::node_request_failed().with_diagnostic(error)))?
     {
         Estimate::Succeeds { .. } => Ok(planned),
         Estimate::Fails { reason } => {
-            Err(PlanError::WouldFail(strongroom_domain::reasons::plan_simulation_failed(&reason)))
+            Err(PlanError::WouldFail(reasons::plan_simulation_failed(&reason)))
         }
     }
 }
@@ -160,12 +159,10 @@ impl Transfers {
         if admitted == participants.len() || admitted >= needed {
             return None;
         }
-        let reason = format!(
-            "{needed} of the key's participants must sign, but only {admitted} run an admitted build"
-        );
+        let reason = reasons::too_few_admitted_builds(needed, admitted);
         let wait = self.wait(self.settings.look_every, reason);
         let cause = format!("the builds of the participants of key {}", key.plan.key);
-        Some(wait.alert_with(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
+        Some(wait.alert(Role::Administrator).shared(cause))
     }
 
     /// Returns the signers of the first attempt. A multisig wallet names all of its signers, because any
@@ -184,13 +181,11 @@ impl Transfers {
             self.signers.choose(id, participants, threshold)
         };
         signers.ok_or_else(|| {
-            let able_signers = self.signers.able_signers(id);
-            let count = participants.iter().filter(|id| able_signers.contains(id)).count();
-            StepError::Unavailable(format!(
-                "{threshold} of the key's {} participants must sign, {count} can be reached; waits for {}",
+            StepError::Unavailable(reasons::too_few_signers_available(
+                threshold,
                 participants.len(),
-                describe_unable(participants, &self.signers.unable_signers(id))
-            ).into())
+                describe_unable(participants, &self.signers.unable_signers(id)),
+            ))
         })
     }
 
@@ -212,39 +207,22 @@ impl Transfers {
         // Gas with which one of the wallet's addresses can pay for moving its tokens. An allowance waits in the same way.
         let brings_gas =
             !is_payment && request.intent.asset.is_native() && !request.intent.subtract_fee;
-        let would_fail = |reason| format!("the node expects the payment to fail: {reason}").into();
-        let (reason, role, action) = match plan_error {
+        let (reason, role) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),
             // Only replacements can expire, and this is the first attempt.
-            PlanError::Expired => return Err(StepError::Failed(plan_error.to_string().into())),
-            PlanError::TooLarge(reason) => {
-                let action = "cancel it and pay in several smaller transfers, or name the network under \
-                              `gas-station` in the policy, so that small UTXOs are joined";
-                (reason, Role::Initiator, action)
-            }
+            PlanError::Expired => return Err(StepError::Failed(plan_error.reason())),
+            PlanError::TooLarge(reason) => (reasons::transfer_too_large(reason), Role::Initiator),
             PlanError::WouldFail(reason) if request.allows().is_some() => {
-                let action = "ask the token's issuer, who may have paused it: the server tries again by itself";
-                (
-                    format!("the node expects the token to reject the allowance: {reason}").into(),
-                    Role::Officer,
-                    action,
-                )
+                (reasons::allowance_would_fail(reason), Role::Officer)
             }
             PlanError::WouldFail(reason) if request.is_call() => {
-                let action =
-                    "cancel the call, or remove the cause: the server tries again by itself";
-                (
-                    format!("the node expects the call to fail: {reason}").into(),
-                    Role::Initiator,
-                    action,
-                )
+                (reasons::call_would_fail(reason), Role::Initiator)
             }
             PlanError::WouldFail(reason) if is_payment => {
-                let action = "ask the payee to accept it, or cancel the transfer";
-                (would_fail(reason), Role::Initiator, action)
+                (reasons::withdrawal_would_fail(reason), Role::Initiator)
             }
             PlanError::AboveMaxFee(reason) if is_payment => {
-                (reason, Role::Initiator, "propose a higher max fee, or cancel the transfer")
+                (reasons::withdrawal_max_fee_too_low(reason), Role::Initiator)
             }
             // No other transfer can bring gas for the same deposit.
             PlanError::WouldFail(reason)
@@ -252,27 +230,23 @@ impl Transfers {
             | PlanError::Impossible(reason)
                 if brings_gas =>
             {
-                let action =
-                    "wait for lower fees, or pay the native asset to the wallet's omnibus address";
-                (reason, Role::Initiator, action)
+                (reasons::gas_funding_blocked(reason), Role::Initiator)
             }
             // The job `internal-transfers` doesn't simulate internal transfers, so it would ask for the same one again.
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
-                let action = "find out why: the server tries the internal transfer again by itself";
-                (would_fail(reason), Role::Officer, action)
+                (reasons::internal_transfer_would_fail(reason), Role::Officer)
             }
             PlanError::WouldFail(reason) | PlanError::AboveMaxFee(reason) if would_be_repeated => {
-                let action = "wait for lower fees, or close the token in the policy";
-                (reason, Role::Officer, action)
+                (reasons::token_sweep_blocked(reason), Role::Officer)
             }
             // The job `internal-transfers` asks for another one that is worth the new fees and doesn't fail.
             PlanError::WouldFail(reason)
             | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason) => {
-                return self.fail(id, reason.into(), Vec::new()).await;
+                return self.fail(id, reason, Vec::new()).await;
             }
         };
-        Ok(self.alert(reason, role, action))
+        Ok(self.alert(reason, role))
     }
 
     /// Derives the wallet's change address, unless the log has it or the network has no change.
@@ -293,7 +267,7 @@ impl Transfers {
         });
         let Some((path, address)) = address? else { return Ok(None) };
         let address = address.map_err(|error| {
-            StepError::Failed(format!("there is no change address: {error}").into())
+            StepError::Failed(reasons::wallet_address_underivable().with_diagnostic(error))
         })?;
         let derived = AddressDerived { address, path, account: None };
         self.execute(Command::DeriveAddress { wallet, derived }).await.map(Some)
@@ -303,10 +277,15 @@ impl Transfers {
     pub(super) async fn fail(
         &self,
         transfer: TransferId,
-        reason: String,
+        reason: Reason,
         abstentions: Vec<Abstention>,
     ) -> Result<Next, StepError> {
-        tracing::warn!(%transfer, reason, "the transfer fails");
-        self.execute(Command::FailTransfer { transfer, reason: reason.into(), abstentions }).await
+        tracing::warn!(%transfer, %reason, "the transfer fails");
+        self.execute(Command::FailTransfer {
+            transfer,
+            reason: reason.truncated_for_log(),
+            abstentions,
+        })
+        .await
     }
 }

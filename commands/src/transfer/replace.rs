@@ -10,13 +10,16 @@ use super::{
     wait_for_key,
     watch::{OnChain, Watching},
 };
-use crate::lookup::{active_wallet, key_and_participants};
 use crate::worker::{Next, StateReason, StepError};
+use crate::{
+    lookup::{active_wallet, key_and_participants},
+    reasons,
+};
 use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
 };
 use strongroom_domain::{
-    Command, Network, Refusal, SignerId, State, TransferId,
+    Command, Network, Reason, Refusal, SignerId, State, TransferId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     max_cancellation_fee,
@@ -72,9 +75,7 @@ impl Transfers {
                 self.wait_in_mempool(attempts).await
             }
             OnChain::Over(next) => Ok(next),
-            OnChain::NotSubmitted => {
-                Err(StepError::Failed("the log has no signed transaction".to_owned().into()))
-            }
+            OnChain::NotSubmitted => Err(StepError::Failed(reasons::signed_transaction_missing())),
         }
     }
 
@@ -97,14 +98,18 @@ impl Transfers {
             Some(signed) => node.waits_for(&signed.transaction).await?,
             None => None,
         };
-        let default_delay =
-            || PendingReason { reason: "waiting for a block".to_owned(), action: None };
-        let PendingReason { reason, action } = delay.unwrap_or_else(default_delay);
-        let wait = self.wait(self.settings.look_every, reason);
-        Ok(Next::Wait(match action {
-            Some(action) => wait.alert_with(Role::Officer, action),
-            None => wait,
-        }))
+        let reason = match delay {
+            None => reasons::awaiting_inclusion(),
+            Some(PendingReason { reason, action: None }) => {
+                reasons::awaiting_lightning_node().with_diagnostic(reason)
+            }
+            Some(PendingReason { reason, action: Some(action) }) => {
+                let reason =
+                    reasons::lightning_intervention_needed(&action).with_diagnostic(reason);
+                return Ok(self.alert(reason, Role::Officer));
+            }
+        };
+        Ok(Next::Wait(self.wait(self.settings.look_every, reason)))
     }
 
     /// Authorizes another attempt. After an order for a channel that came to nothing, the transfer
@@ -144,8 +149,7 @@ impl Transfers {
         // A reorg has undone the payment. Its confirmation had used the approvals up, so signers sign nothing
         // but a cancellation that a quorum approves.
         if attempts.undone.is_some() && !attempts.is_cancellation_approved() {
-            let reason =
-                "stuck: its approvals are used up, so it can't be signed with a higher fee";
+            let reason = reasons::stuck_approvals_consumed();
             return Ok(Next::Wait(self.wait(self.settings.look_every, reason)));
         }
         if let Some(wait) = self.must_expire(id)? {
@@ -181,13 +185,13 @@ impl Transfers {
         // Without this simulation, signers would sign one attempt after the other that the node then rejects.
         let node = self.node(network)?;
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
-            let reason = strongroom_domain::reasons::plan_simulation_failed(&reason);
+            let reason = reasons::plan_simulation_failed(&reason);
             return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
         }
         if let Some(wait) = self.too_few_admitted(&key, &participants) {
             return Ok(Next::Wait(wait));
         }
-        let too_few = || StepError::Unavailable("too few signers can be reached".to_owned().into());
+        let too_few = || StepError::Unavailable(reasons::replacement_lacks_signers());
         let attempt = AttemptAuthorized {
             attempt: next_number,
             unsigned,
@@ -207,23 +211,21 @@ impl Transfers {
         cancels: bool,
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
-        let (reason, (role, action)) = match plan_error {
+        let (reason, role) = match plan_error {
             PlanError::Expired => {
                 return self.expire_attempts(id, attempts.request.intent.network()).await;
             }
-            PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
+            PlanError::AboveMaxFee(reason) => above_max_fee(attempts, cancels, reason),
             PlanError::WouldFail(reason) => {
-                let reason = format!("the node expects the transaction to fail: {reason}").into();
-                (reason, (Role::Initiator, "remove the cause, or propose to cancel the transfer"))
+                (reasons::stuck_replacement_would_fail(reason), Role::Initiator)
             }
             PlanError::NotYet(reason)
             | PlanError::TooLarge(reason)
             | PlanError::Impossible(reason) => {
-                let action = "wait for lower fees, or propose to cancel the transfer";
-                (reason, (Role::Initiator, action))
+                (reasons::stuck_not_replaceable(reason), Role::Initiator)
             }
         };
-        Ok(self.alert(format!("stuck: {reason}"), role, action))
+        Ok(self.alert(reason, role))
     }
 
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
@@ -231,7 +233,7 @@ impl Transfers {
         let now = self.bus.now();
         let next_at = self.bus.read(|state| TransferContext::from_state(state, id)?.next_at())?;
         Ok(next_at.filter(|next_at| now < *next_at).map(|next_at| {
-            let reason = format!("a block can contain an earlier transaction until {next_at}");
+            let reason = reasons::awaiting_transaction_expiry(next_at);
             StateReason::new(reason).until(next_at)
         }))
     }
@@ -247,10 +249,8 @@ impl Transfers {
         for (attempt, transaction) in transactions {
             if node.status(&transaction, block.height).await? != TransactionStatus::Unknown {
                 // The log may lack its signature, for example if it was restored from a backup.
-                let reason = format!("the chain has attempt {attempt}: transaction {transaction}");
-                let action = "if this stays so, look the transaction up: the log doesn't show that \
-                              it is signed";
-                return Ok(self.alert(reason, Role::Officer, action));
+                let reason = reasons::expired_attempt_on_chain(attempt, &transaction);
+                return Ok(self.alert(reason, Role::Officer));
             }
         }
         tracing::warn!(transfer = %id, "all of its transactions have expired");
@@ -320,13 +320,13 @@ impl Transfers {
 }
 
 /// Returns who can do what if a replacement would cost too much.
-fn above_max_fee(attempts: &Attempts, cancels: bool) -> (Role, &'static str) {
+fn above_max_fee(attempts: &Attempts, cancels: bool, cause: Reason) -> (Reason, Role) {
     let is_payment = !cancels && !attempts.request.is_automatic();
     if attempts.is_cancellation_approved() {
-        (Role::Compliance, "propose a policy with a higher cancellation fee for this network")
+        (reasons::stuck_at_cancellation_fee_limit(cause), Role::Compliance)
     } else if is_payment {
-        (Role::Initiator, "propose a higher max fee, or to cancel the transfer")
+        (reasons::stuck_at_max_fee(cause), Role::Initiator)
     } else {
-        (Role::Initiator, "propose to cancel the transfer, unless it can wait for lower fees")
+        (reasons::stuck_at_fixed_max_fee(cause), Role::Initiator)
     }
 }

@@ -9,12 +9,13 @@ use super::{
 };
 use crate::{
     lookup::key_and_participants,
+    reasons,
     signers::session::{SessionError, SessionFailure, SigningSession},
     worker::{Next, StepError},
 };
 use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
-    Bytes, Command, SignerId, Timestamp, TransferId,
+    Bytes, Command, Reason, SignerId, Timestamp, TransferId,
     key::{ActiveKey, KeyScheme, Protocol},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     transfer::{AttemptSigned, Attempts},
@@ -59,7 +60,7 @@ pub(super) fn signed_attempt(attempt: u32, signed: SignedTx) -> AttemptSigned {
 fn failure(signer: SignerId, result: SessionFailure) -> SignerFailure {
     match result {
         Ok(response) => signer_failure(signer, response),
-        Err(error) => SignerFailure::Unavailable(error.to_string()),
+        Err(error) => SignerFailure::Unavailable(error.reason()),
     }
 }
 
@@ -69,9 +70,9 @@ enum SignError {
     Signers(Failures),
     /// The signatures are wrong, and asking again wouldn't help. So the key is quarantined until a
     /// quorum decides. `culprit` is the signer that is proven at fault, if there is one.
-    Wrong { reason: String, culprit: Option<SignerId> },
+    Wrong { reason: Reason, culprit: Option<SignerId> },
     /// The log doesn't allow the server to ask for signatures, which is a bug or a wrong configuration.
-    Failed(String),
+    Failed(Reason),
 }
 
 impl Transfers {
@@ -138,7 +139,7 @@ impl Transfers {
             Err(SignError::Wrong { reason, culprit }) => {
                 self.quarantine_key(id, attempts.current.key, reason, culprit).await
             }
-            Err(SignError::Failed(reason)) => Err(StepError::Failed(reason.into())),
+            Err(SignError::Failed(reason)) => Err(StepError::Failed(reason)),
         }
     }
 
@@ -166,7 +167,7 @@ impl Transfers {
     ) -> Result<SignedTx, SignError> {
         let SigningSession { key, signers, at_least, .. } = *session;
         if let protocol @ (Protocol::Pkcs11P256 | Protocol::Pkcs11Rsa2048) = key.plan.protocol {
-            let reason = format!("no transaction is signed with a {} key", protocol.name());
+            let reason = reasons::protocol_cannot_sign_transactions(protocol.name());
             return Err(SignError::Failed(reason));
         }
         if key.plan.protocol.scheme() == KeyScheme::Threshold {
@@ -176,13 +177,13 @@ impl Transfers {
                 .map_err(|reason| SignError::Wrong { reason, culprit: None });
         }
         let Some(signer) = signers.first().copied() else {
-            return Err(SignError::Failed("the attempt names no signer".to_owned()));
+            return Err(SignError::Failed(reasons::no_signer_selected()));
         };
         let signatures = self.sign_alone(attempts, signer, at_least).await;
         let signatures =
             signatures.map_err(|failure| SignError::Signers([(signer, failure)].into()))?;
-        let wrong = |reason: String| SignError::Wrong { reason, culprit: Some(signer) };
-        let signatures = signatures.ok_or_else(|| wrong("a signature has 64 bytes".to_owned()))?;
+        let wrong = |reason: Reason| SignError::Wrong { reason, culprit: Some(signer) };
+        let signatures = signatures.ok_or_else(|| wrong(reasons::signature_wrong_length()))?;
         assemble(attempts, key, &signatures).map_err(wrong)
     }
 
@@ -209,12 +210,12 @@ fn assemble(
     attempts: &Attempts,
     key: &ActiveKey,
     signatures: &[[u8; 64]],
-) -> Result<SignedTx, String> {
+) -> Result<SignedTx, Reason> {
     let network = attempts.request.intent.network();
     let sender = Sender { network, key, from: attempts.request.sender() };
     let assembled = family(network)
         .and_then(|family| family.assemble(sender, &attempts.current.unsigned, signatures));
-    assembled.map_err(|error| error.to_string())
+    assembled.map_err(|error| reasons::signatures_not_assemblable().with_diagnostic(error))
 }
 
 fn session_error(signers: &[SignerId], error: SessionError) -> SignError {

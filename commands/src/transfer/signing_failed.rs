@@ -6,12 +6,13 @@ use super::{Transfers, sign::Signing, wait_for_key};
 use crate::{
     Request,
     lookup::{active_wallet, key_and_participants},
+    reasons,
     signers::is_temporary,
     worker::{Next, StateReason, StepError},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Actor, Command, ErrorCode, KeyId, Refusal, SignerId, TransferId,
+    Actor, Command, ErrorCode, KeyId, Reason, Refusal, SignerId, TransferId,
     governance::Role,
     key::Quarantined,
     protocol::SignerResponse,
@@ -22,15 +23,15 @@ use strongroom_domain::{
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SignerFailure {
     /// The same request may succeed in a moment. The signer is behind the log, or lost its session.
-    Retry(String),
+    Retry(Reason),
     /// It did not respond, or can't use its key now, for example because its HSM doesn't respond.
-    Unavailable(String),
+    Unavailable(Reason),
     /// The signers' parts make no signature. Nothing shows whose part was wrong.
-    Suspected(String),
+    Suspected(Reason),
     /// A rule forbids it to sign this transaction. The log keeps the refusal.
     Refused(Refusal),
     /// `culprit` is proven to have cheated, so the key is quarantined until a quorum decides.
-    Cheated { reason: String, culprit: Option<SignerId> },
+    Cheated { reason: Reason, culprit: Option<SignerId> },
 }
 
 pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
@@ -40,22 +41,24 @@ pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
 pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailure {
     match response {
         SignerResponse::Refused(refusal) if is_temporary(refusal.code) => {
-            SignerFailure::Retry(refusal.to_string())
+            SignerFailure::Retry(refusal.reason)
         }
         SignerResponse::Refused(refusal) if is_about_the_log(refusal.code) => {
-            SignerFailure::Unavailable(refusal.to_string())
+            SignerFailure::Unavailable(refusal.reason)
         }
         SignerResponse::Refused(refusal) => SignerFailure::Refused(refusal),
-        SignerResponse::Unavailable { reason } => SignerFailure::Unavailable(reason),
+        SignerResponse::Unavailable { reason } => SignerFailure::Unavailable(
+            reasons::signer_reports_unavailable().with_diagnostic(reason),
+        ),
         SignerResponse::Corrupt { reason, culprit: culprit @ Some(_) } => {
-            SignerFailure::Cheated { reason: reason.into(), culprit }
+            SignerFailure::Cheated { reason, culprit }
         }
         // Its own disk or HSM is corrupt. The other signers can still use the key.
         SignerResponse::Corrupt { reason, culprit: None } => {
-            SignerFailure::Unavailable(format!("it is corrupt: {reason}"))
+            SignerFailure::Unavailable(reasons::signer_reports_corruption(reason))
         }
         // This is a bug of a program, so it proves nothing against the key.
-        _ => SignerFailure::Unavailable(format!("signer {signer} gave an unexpected response")),
+        _ => SignerFailure::Unavailable(reasons::signer_responded_unexpectedly(signer)),
     }
 }
 
@@ -83,7 +86,7 @@ pub struct FailedSigning<'a> {
     /// The signers that refused the transfer.
     pub refused: &'a BTreeSet<SignerId>,
     /// The signers that can't be reached or can't use the key, and why.
-    pub unable_signers: &'a BTreeMap<SignerId, String>,
+    pub unable_signers: &'a BTreeMap<SignerId, Reason>,
     /// The signers to ask next, chosen among those that are willing. `None` if these are too few.
     pub next: Option<&'a [SignerId]>,
     /// How often in a row the current attempt was not signed.
@@ -99,11 +102,11 @@ pub enum NextAttempt {
     /// Authorize the same transaction for these signers.
     Authorize(Vec<SignerId>),
     /// Wait until enough signers can be reached.
-    Wait(String),
+    Wait(Reason),
     /// Too many signers are quarantined or have refused, so only humans can help.
-    Blocked(String),
+    Blocked(Reason),
     /// No signature exists, and too few signers will ever sign.
-    Fail(String),
+    Fail(Reason),
 }
 
 /// After this many failures of the same signers, others are asked. In a pool, where each member has the whole key,
@@ -116,35 +119,36 @@ pub fn next_attempt(signing: FailedSigning<'_>) -> NextAttempt {
     let is_pool = threshold == 1 && participants.len() > 1;
     let max_failures = if is_pool { 0 } else { FAILURES_BEFORE_OTHERS };
     if participants.len() < threshold {
-        return NextAttempt::Blocked(format!(
-            "{threshold} of the key's participants must sign, only {} are not quarantined",
-            participants.len()
+        return NextAttempt::Blocked(reasons::too_many_signers_quarantined(
+            threshold,
+            participants.len(),
         ));
     }
     let willing: Vec<_> = participants.iter().filter(|id| !refused.contains(id)).copied().collect();
     if willing.len() < threshold {
-        return NextAttempt::Fail(format!(
-            "{threshold} of the key's {} participants must sign, {} refused",
+        return NextAttempt::Fail(reasons::too_many_signers_refused(
+            threshold,
             participants.len(),
-            refused.len()
+            refused.len(),
         ));
     }
     let are_willing = current.iter().all(|id| willing.contains(id));
     if are_willing && signing.failures < max_failures {
-        let reasons = describe_unable(current, unable_signers);
-        return if reasons.is_empty() {
+        let unavailable = describe_unable(current, unable_signers);
+        return if unavailable.is_empty() {
             NextAttempt::Repeat
         } else {
-            NextAttempt::Wait(format!("the attempt waits for {reasons}"))
+            NextAttempt::Wait(reasons::awaiting_attempt_signers(unavailable))
         };
     }
     match signing.next {
         Some(signers) if signers == current => NextAttempt::Repeat,
         Some(signers) => NextAttempt::Authorize(signers.to_vec()),
         None => {
-            let reason = format!(
-                "{threshold} of the key's participants must sign, and these can't: {}",
-                describe_unable(&willing, unable_signers)
+            let reason = reasons::too_few_signers_available(
+                threshold,
+                participants.len(),
+                describe_unable(&willing, unable_signers),
             );
             if signing.has_expired { NextAttempt::Fail(reason) } else { NextAttempt::Wait(reason) }
         }
@@ -154,10 +158,11 @@ pub fn next_attempt(signing: FailedSigning<'_>) -> NextAttempt {
 /// Lists those of `signers` that can't sign, and why.
 pub(super) fn describe_unable(
     signers: &[SignerId],
-    unable_signers: &BTreeMap<SignerId, String>,
-) -> String {
-    let describe = |id: &SignerId| Some(format!("signer {id} ({})", unable_signers.get(id)?));
-    signers.iter().filter_map(describe).collect::<Vec<_>>().join(", ")
+    unable_signers: &BTreeMap<SignerId, Reason>,
+) -> Vec<Reason> {
+    let describe =
+        |id: &SignerId| Some(reasons::signer_problem(*id, unable_signers.get(id)?.clone()));
+    signers.iter().filter_map(describe).collect()
 }
 
 /// After so many failures a signer that always asks for a retry counts as unresponsive, and others can be asked.
@@ -206,22 +211,21 @@ impl Transfers {
             has_expired: attempts.returns.is_none() && self.has_expired(attempts),
         });
         match next {
-            NextAttempt::Repeat => Err(StepError::Unavailable(reason.into())),
-            NextAttempt::Wait(reason) => Err(StepError::Unavailable(reason.into())),
+            NextAttempt::Repeat => Err(StepError::Unavailable(reason)),
+            NextAttempt::Wait(reason) => Err(StepError::Unavailable(reason)),
             // Each attempt is an entry in the log, so every change of signers takes twice as many failures as
             // the one before, up to 128.
             NextAttempt::Authorize(_)
                 if are_willing && signing.failures < (1 << signing.signer_changes.min(7)) =>
             {
-                Err(StepError::Unavailable(reason.into()))
+                Err(StepError::Unavailable(reason))
             }
             NextAttempt::Authorize(signers) => {
                 signing.signer_changes = signing.signer_changes.saturating_add(1);
                 self.ask_others(id, attempts, signers).await
             }
             NextAttempt::Blocked(reason) => {
-                let action = "propose to release signers, or to change the key's participants";
-                Ok(Next::Wait(StateReason::new(reason).alert_with(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator)))
             }
             // An earlier attempt may be on the chain, which then decides.
             NextAttempt::Fail(reason)
@@ -232,12 +236,12 @@ impl Transfers {
                     return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
                 }
                 // Signers refuse a cancellation if the approval to cancel the transfer has expired.
-                let (role, action) = if attempts.is_cancellation_approved() {
-                    (Role::Initiator, "propose to cancel the transfer again")
+                let (role, reason) = if attempts.is_cancellation_approved() {
+                    (Role::Initiator, reasons::cancellation_unsignable(reason))
                 } else {
-                    (Role::Administrator, "find out why signers refuse this attempt")
+                    (Role::Administrator, reasons::replacement_unsignable(reason))
                 };
-                Ok(Next::Wait(StateReason::new(reason).alert_with(role, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert(role)))
             }
             NextAttempt::Fail(reason) => self.give_up(id, attempts, reason, signing).await,
         }
@@ -251,10 +255,10 @@ impl Transfers {
         attempts: &Attempts,
         failures: Failures,
         signing: &mut Signing,
-    ) -> Result<Option<(String, BTreeSet<SignerId>)>, StepError> {
+    ) -> Result<Option<(Reason, BTreeSet<SignerId>)>, StepError> {
         let AttemptAuthorized { attempt, key, signers, .. } = &attempts.current;
         signing.failures = signing.failures.saturating_add(1);
-        let mut reason = "a signer did not sign".to_owned();
+        let mut reason = reasons::signature_not_returned();
         let mut has_recorded = false;
         let mut suspects = BTreeSet::<SignerId>::new();
         let mut accusations = Vec::new();
@@ -262,7 +266,7 @@ impl Transfers {
             tracing::warn!(transfer = %id, %signer, ?failure, "a signer did not sign");
             match failure {
                 SignerFailure::Retry(why) => {
-                    reason = format!("signer {signer} did not sign: {why}");
+                    reason = reasons::signer_did_not_sign(signer, why);
                     if signing.failures >= MAX_RETRIES {
                         suspects.extend(signers);
                     }
@@ -277,7 +281,7 @@ impl Transfers {
                     if signing.failures == 1 {
                         self.signers.mark_key_unusable(signer, *key, &why);
                     }
-                    reason = format!("signer {signer} did not sign: {why}");
+                    reason = reasons::signer_did_not_sign(signer, why);
                     suspects.insert(signer);
                 }
                 SignerFailure::Suspected(why) => {
@@ -294,7 +298,7 @@ impl Transfers {
         }
         self.signers.failed(*key, signers, &suspects);
         if let Some(Quarantined { reason, culprit }) = combine_accusations(&accusations) {
-            self.quarantine_key(id, *key, reason.into(), culprit).await?;
+            self.quarantine_key(id, *key, reason, culprit).await?;
             has_recorded = true;
         }
         Ok((!has_recorded).then_some((reason, suspects)))
@@ -309,7 +313,7 @@ impl Transfers {
         refusal: Refusal,
     ) -> Result<bool, StepError> {
         let Refusal { code, reason } = refusal;
-        let refused = AttemptRefused { attempt, signer, code, reason };
+        let refused = AttemptRefused { attempt, signer, code, reason: reason.truncated_for_log() };
         let command = Command::RecordRefusal { transfer, refused };
         let request = Request::new(command, Actor::Signer(signer));
         Ok(!self.bus.execute(request).await?.events.is_empty())
@@ -320,11 +324,11 @@ impl Transfers {
         &self,
         id: TransferId,
         key: KeyId,
-        reason: String,
+        reason: Reason,
         culprit: Option<SignerId>,
     ) -> Result<Next, StepError> {
-        tracing::error!(transfer = %id, %key, reason, ?culprit, "a key is quarantined");
-        let quarantined = Quarantined { reason: reason.into(), culprit };
+        tracing::error!(transfer = %id, %key, %reason, ?culprit, "a key is quarantined");
+        let quarantined = Quarantined { reason: reason.truncated_for_log(), culprit };
         self.execute(Command::QuarantineKey { key, quarantined }).await
     }
 
@@ -383,14 +387,14 @@ impl Transfers {
 /// Combines what signers say about a cheat. A culprit is named only if all name the same, because a cheat can accuse
 /// an honest signer, too.
 fn combine_accusations(
-    accusations: &[(SignerId, String, Option<SignerId>)],
+    accusations: &[(SignerId, Reason, Option<SignerId>)],
 ) -> Option<Quarantined> {
     let (_, _, culprit) = accusations.first()?;
     let agree = accusations.iter().all(|(_, _, other)| other == culprit);
     let statements =
-        accusations.iter().map(|(accuser, reason, _)| format!("signer {accuser} says: {reason}"));
-    let reason = statements.collect::<Vec<_>>().join("; ");
-    Some(Quarantined { reason: reason.into(), culprit: culprit.filter(|_| agree) })
+        accusations.iter().map(|(accuser, reason, _)| reasons::signer_accusation(*accuser, reason));
+    let reason = reasons::signing_aborted(statements.collect());
+    Some(Quarantined { reason, culprit: culprit.filter(|_| agree) })
 }
 
 #[cfg(test)]
@@ -402,9 +406,9 @@ mod tests {
     fn no_signer_is_blamed_if_a_cheat_accuses_an_honest_one() {
         let [honest, cheat, other] = [1, 2, 3].map(|n| SignerId(Uuid::from_u128(n)));
         let culprit = |accusations: &[(SignerId, SignerId)]| {
-            let accusations = accusations
-                .iter()
-                .map(|(accuser, suspect)| (*accuser, "a wrong share".to_owned(), Some(*suspect)));
+            let accusations = accusations.iter().map(|(accuser, suspect)| {
+                (*accuser, reasons::partial_signature_rejected(), Some(*suspect))
+            });
             combine_accusations(&accusations.collect::<Vec<_>>()).unwrap().culprit
         };
         assert_eq!(combine_accusations(&[]), None);

@@ -2,8 +2,11 @@
 //! back once a transaction is signed.
 
 use super::{Transfers, destination::address_at, watch::Watching};
-use crate::lookup::{active_wallet, confirmations};
 use crate::worker::{Next, StepError};
+use crate::{
+    lookup::{active_wallet, confirmations},
+    reasons,
+};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{
     Command, TransferId,
@@ -31,7 +34,7 @@ impl Transfers {
     ) -> Result<Next, StepError> {
         let network = attempts.request.intent.network();
         let Some(signed) = &attempts.signed else {
-            return Err(StepError::Failed("the log has no signed transaction".to_owned().into()));
+            return Err(StepError::Failed(reasons::signed_transaction_missing()));
         };
         let node = self.node(network)?;
         let tip = self.tip(network)?;
@@ -80,8 +83,8 @@ impl Transfers {
         let node = self.node(network)?;
         let seen_height = self.tip(network)?.height;
         if node.tip().await?.height < seen_height {
-            let reason = format!("the node of {network} is behind: it lacks block {seen_height}");
-            return Err(StepError::Unavailable(reason.into()));
+            let reason = reasons::node_behind(network, seen_height);
+            return Err(StepError::Unavailable(reason));
         }
         if rejection.reason == RejectionReason::Superseded
             && let Some(alert) = self.excluded_by_others(id, attempts).await?
@@ -89,13 +92,12 @@ impl Transfers {
             return Ok(alert);
         }
         if rejection.reason == RejectionReason::Undeliverable {
-            let action = "open a channel, or wait: if nothing helps, the transfer ends by itself";
-            return Ok(self.alert(rejection.message.clone(), Role::Initiator, action));
+            let reason = reasons::lightning_undeliverable().with_diagnostic(&rejection.message);
+            return Ok(self.alert(reason, Role::Initiator));
         }
-        let reason = format!("stuck: {:?}: {}", rejection.reason, rejection.message);
-        let action = "find out why the node rejects the transaction, or propose to cancel the \
-                      transfer; if others have spent its UTXOs, name their transaction";
-        Ok(self.alert(reason, Role::Initiator, action))
+        let reason = reasons::stuck_rejected_by_node(rejection_name(rejection.reason))
+            .with_diagnostic(&rejection.message);
+        Ok(self.alert(reason, Role::Initiator))
     }
 
     /// Returns an alert if a final transaction that the log doesn't know has used what the transfer spends. Only a
@@ -124,12 +126,20 @@ impl Transfers {
                 return Ok(None);
             }
         }
-        let reason = format!(
-            "a transaction that this log didn't make is confirmed, so the transfer can't confirm any more: {message}"
-        );
-        let action = "find out who else has the wallet's key; look that transaction up with a node \
-                      of your own, and propose to cancel the transfer with its id";
-        Ok(Some(self.alert(reason, Role::Officer, action)))
+        let reason = reasons::foreign_transaction_confirmed().with_diagnostic(message);
+        Ok(Some(self.alert(reason, Role::Officer)))
+    }
+}
+
+const fn rejection_name(reason: RejectionReason) -> &'static str {
+    match reason {
+        RejectionReason::Superseded => "superseded",
+        RejectionReason::Conflicting => "conflicting",
+        RejectionReason::FeeTooLow => "fee_too_low",
+        RejectionReason::Expired => "expired",
+        RejectionReason::InsufficientFunds => "insufficient_funds",
+        RejectionReason::Undeliverable => "undeliverable",
+        RejectionReason::Invalid => "invalid",
     }
 }
 

@@ -6,8 +6,8 @@ use super::{
     Transfers,
     submit::{Transaction, searchable, submit},
 };
-use crate::chain_nodes::no_node;
 use crate::worker::{Next, StateReason, StepError};
+use crate::{chain_nodes::no_node, reasons};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
@@ -230,9 +230,8 @@ impl Transfers {
             Some((policy.confirmations.get(&network).copied()?, policy.finalized_after(network)))
         });
         let Some((required, finalized)) = depths else {
-            let reason = format!("the policy has no number of confirmations for {network}");
-            let action = "propose a policy with confirmations for this network";
-            let wait = StateReason::new(reason).alert_with(Role::Compliance, action);
+            let reason = reasons::confirmations_not_configured(network);
+            let wait = StateReason::new(reason).alert(Role::Compliance);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
         let chain_look =
@@ -243,7 +242,7 @@ impl Transfers {
     }
 
     fn in_block(&self, confirmed_height: u64) -> Next {
-        let reason = format!("in a block, confirmed at height {confirmed_height}");
+        let reason = reasons::awaiting_confirmations(confirmed_height);
         Next::Wait(self.wait(self.settings.look_every, reason).block(confirmed_height))
     }
 
@@ -399,7 +398,7 @@ impl ChainLook<'_> {
                 return Ok(alert);
             }
             let Some(command) = self.confirm_command(outcome, watching).await? else {
-                let reason = "it is confirmed, but the CPFP child that paid for it is not";
+                let reason = reasons::awaiting_cpfp_child();
                 let look_every = self.transfers.settings.look_every;
                 return Ok(Next::Wait(self.transfers.wait(look_every, reason)));
             };
@@ -410,7 +409,7 @@ impl ChainLook<'_> {
                 attempt: outcome.number(),
                 block: outcome.block.at.clone(),
                 fee: outcome.cost(),
-                reason: strongroom_domain::reasons::execution_reverted(),
+                reason: reasons::execution_reverted(),
             }
         };
         tracing::info!(transfer = %id, transaction = transaction.as_str(), "the chain has decided");
@@ -437,8 +436,8 @@ impl ChainLook<'_> {
                     is_pending = true;
                     if let Some(rejection) = submit(self.node, &transaction).await? {
                         let reason =
-                            format!("the node rejects the CPFP child: {}", rejection.message);
-                        return Err(StepError::Failed(reason.into()));
+                            reasons::cpfp_child_rejected().with_diagnostic(rejection.message);
+                        return Err(StepError::Failed(reason));
                     }
                 }
             }
@@ -446,11 +445,10 @@ impl ChainLook<'_> {
         if cpfp.is_none() && is_pending {
             return Ok(None);
         }
-        let failed = |reason: &dyn ToString| StepError::Failed(reason.to_string().into());
         let mut fee = payment.cost();
         if let Some(cpfp) = &cpfp {
             let sum = fee.checked_add(cpfp.cost());
-            fee = sum.ok_or_else(|| failed(&"the fees are above 2^128"))?;
+            fee = sum.ok_or_else(|| StepError::Failed(reasons::amount_overflow()))?;
         }
         // A channel's peer can insist on a higher fee for closing it. The rest becomes a discrepancy.
         if self.attempts.request.intent.network().has_own_node() {
@@ -463,7 +461,7 @@ impl ChainLook<'_> {
             transaction: payment.transaction.signed.id.clone(),
             vout: self.own_output_number(&payment.transaction)?,
             block: payment.block.at.clone(),
-            paid: paid.map_err(|refusal| failed(&refusal))?,
+            paid: paid?,
             fee,
         };
         // A child spends the payment's change, so only the child's own change is left.

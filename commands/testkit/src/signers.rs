@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use strongroom_commands::{
-    Bus,
+    Bus, PortError,
     checkpoints::{
         CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
         Checkpoints,
@@ -48,23 +48,23 @@ pub fn server_key() -> TlsKey {
 struct NoLogKeys;
 
 impl CheckpointSigner for NoLogKeys {
-    fn sign(&self, _: &LogVerifier, _: TreeHead) -> Result<String, String> {
-        Err("this test has no log keys".to_owned())
+    fn sign(&self, _: &LogVerifier, _: TreeHead) -> Result<String, PortError> {
+        Err("this test has no log keys".into())
     }
 }
 
 impl HeadSigner for NoLogKeys {
-    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
-        Err("this test has no log keys".to_owned())
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, PortError> {
+        Err("this test has no log keys".into())
     }
 }
 
 impl CheckpointStore for NoLogKeys {
-    fn keep(&self, _: &str) -> Result<(), String> {
+    fn keep(&self, _: &str) -> Result<(), PortError> {
         Ok(())
     }
 
-    fn keep_earlier(&self, _: &[&str]) -> Result<(), String> {
+    fn keep_earlier(&self, _: &[&str]) -> Result<(), PortError> {
         Ok(())
     }
 }

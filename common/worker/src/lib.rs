@@ -74,6 +74,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use strongroom_chains::TransactionError;
 use strongroom_domain::{
     Network, Reason, Refusal, Stream, Timestamp, governance::Role, reason::ReasonRenderer,
 };
@@ -425,15 +426,8 @@ impl WorkerHandle {
 }
 
 impl StateReason {
-    // Transitional: will take a plain `Reason`.
-    pub fn new(reason: impl Into<Reason>) -> Self {
-        Self {
-            reason: reason.into(),
-            until: None,
-            alert: None,
-            alert_delay: Duration::ZERO,
-            height: None,
-        }
+    pub const fn new(reason: Reason) -> Self {
+        Self { reason, until: None, alert: None, alert_delay: Duration::ZERO, height: None }
     }
 
     #[must_use]
@@ -451,12 +445,6 @@ impl StateReason {
     #[must_use]
     pub fn alert(self, role: Role) -> Self {
         Self { alert: Some(Alert { role, shared: None }), ..self }
-    }
-
-    // Transitional
-    #[must_use]
-    pub fn alert_with(self, role: Role, action: impl Into<String>) -> Self {
-        Self { reason: reasons::unconverted_alert(self.reason, action.into()), ..self }.alert(role)
     }
 
     /// Raises the alert only if the item waits for this long, because the wait usually ends by itself.
@@ -830,9 +818,12 @@ impl From<Refusal> for StepError {
 }
 
 /// No family serves the network, which is a bug.
-impl From<strongroom_chains::TransactionError> for StepError {
-    fn from(error: strongroom_chains::TransactionError) -> Self {
-        Self::failed(error)
+impl From<TransactionError> for StepError {
+    fn from(error: TransactionError) -> Self {
+        match error {
+            TransactionError::Check(reason) => Self::Failed(reason),
+            TransactionError::Format { .. } => Self::failed(error),
+        }
     }
 }
 

@@ -14,6 +14,4 @@ strongroom_domain::define_reasons! {
     prolonged_outage(cause: Reason) = "{cause}", next "Restore the unavailable service";
     repeated_failure(cause: Reason, retry_interval: Duration) =
         "{cause}", next "Fix the cause. The job retries every {retry_interval}";
-    // Transitional
-    unconverted_alert(cause: Reason, action: String) = "{cause}", next "{action}";
 }

@@ -8,7 +8,7 @@ use std::{fs, io, path::PathBuf, sync::Arc};
 
 use strongroom_api::config::Config;
 use strongroom_commands::{
-    Bus,
+    Bus, PortError,
     checkpoints::{
         CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointStore, Checkpoints,
         Witness, recall, recall_earlier,
@@ -32,14 +32,13 @@ impl CheckpointFile {
 }
 
 impl CheckpointStore for CheckpointFile {
-    fn keep(&self, checkpoint: &str) -> Result<(), String> {
-        write_durably(&self.0, checkpoint.as_bytes(), IfExists::Replace)
-            .map_err(|error| error.to_string())
+    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
+        write_durably(&self.0, checkpoint.as_bytes(), IfExists::Replace).map_err(PortError::from)
     }
 
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), String> {
-        let json = serde_json::to_vec(checkpoints).map_err(|error| error.to_string())?;
-        write_durably(&self.earlier(), &json, IfExists::Replace).map_err(|error| error.to_string())
+    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
+        let json = serde_json::to_vec(checkpoints)?;
+        write_durably(&self.earlier(), &json, IfExists::Replace).map_err(PortError::from)
     }
 }
 

@@ -13,7 +13,7 @@ use ml_dsa::Keypair as _;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
-use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
+use strongroom_commands::{PortError, checkpoints::CheckpointSigner, signers::HeadSigner};
 use strongroom_domain::{
     Bytes, LogId, State,
     governance::{ActiveGovernance, TlsPublicKey},
@@ -312,15 +312,15 @@ fn seeds(secret: &Secret) -> &[[u8; SEED_BYTES]] {
 }
 
 impl HeadSigner for OpenLogKeys {
-    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, String> {
+    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, PortError> {
         let key = SigningKey::from_bytes(self.ed25519_seed(log_key.as_slice())?);
         Ok(Bytes(key.sign(text.as_bytes()).to_bytes().to_vec()))
     }
 }
 
 impl CheckpointSigner for OpenLogKeys {
-    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
-        let signed = self.keys(log)?.sign(head, clock::now()).map_err(|error| error.to_string())?;
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, PortError> {
+        let signed = self.keys(log)?.sign(head, clock::now())?;
         Ok(signed.note().to_string())
     }
 }

@@ -10,7 +10,7 @@ use strongroom_api::{
     sign_in::{SignInError, Site},
 };
 use strongroom_commands::{
-    Bus, ChainNodes,
+    Bus, ChainNodes, PortError,
     allowances::Allowances,
     ceremony::Ceremonies,
     checkpoints::Checkpoints,
@@ -152,11 +152,11 @@ pub(super) fn start(
 }
 
 /// Returns the function that derives the open epoch's secret. The log's key can't change while an epoch is open.
-fn epoch_secrets(bus: Bus, keys: Arc<OpenLogKeys>) -> impl Fn(u32) -> Result<[u8; 32], String> {
+fn epoch_secrets(bus: Bus, keys: Arc<OpenLogKeys>) -> impl Fn(u32) -> Result<[u8; 32], PortError> {
     move |epoch| {
         bus.read(|state| {
-            let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
-            keys.epoch_secret(governance.log, &governance.log_key, epoch)
+            let governance = state.governance.in_force()?;
+            Ok(keys.epoch_secret(governance.log, &governance.log_key, epoch)?)
         })
     }
 }
@@ -185,19 +185,19 @@ impl ReadModel for ProjectionReadModel {
     fn count(
         &self,
         ledger: CountLedger,
-    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
+    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, PortError>> {
         Box::pin(async move {
             // Both sides are counted at the same entry, and the projections commit the newest ones
             // late unless a reader is waiting.
             let head = self.bus.log().head().position.get();
             let caught_up =
                 self.projections.wait_for(head, Instant::now() + CATCH_UP_TIMEOUT).await;
-            caught_up.map_err(|behind| behind.to_string())?;
+            caught_up?;
             let counted = self.projections.read(move |view| {
                 let ledger = ledger(view.head()?.position.get());
                 ledger.map(|ledger| Ok((ledger, view.counters()?))).transpose()
             });
-            counted.await.map_err(|error| error.to_string())
+            Ok(counted.await?)
         })
     }
 }

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use reqwest::Response;
 use strongroom_api::config::PricesConfig;
-use strongroom_commands::prices::{QuoteFile, QuoteSource, quotes};
+use strongroom_commands::{
+    PortError,
+    prices::{QuoteFile, QuoteSource, quotes},
+};
 use strongroom_domain::price::Quoted;
 use strongroom_store::BoxFuture;
 
@@ -20,12 +23,12 @@ struct QuoteUrl {
 }
 
 impl QuoteSource for QuoteUrl {
-    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
+    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
         Box::pin(async {
             let response = self.http.get(self.url.clone()).send().await;
             let response =
                 response.and_then(Response::error_for_status).map_err(http_client::error_text)?;
-            quotes(&http_client::read_text(response, MAX_RESPONSE_BYTES).await?)
+            Ok(quotes(&http_client::read_text(response, MAX_RESPONSE_BYTES).await?)?)
         })
     }
 }

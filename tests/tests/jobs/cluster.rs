@@ -6,7 +6,6 @@ use super::signers::{NewSigner, RunningSigner};
 use super::{clock, until};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use strongroom_commands::Bus;
 use strongroom_commands::ceremony::Ceremonies;
 use strongroom_commands::checkpoints::{
     CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
@@ -15,6 +14,7 @@ use strongroom_commands::checkpoints::{
 use strongroom_commands::proof::Proofs;
 use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
+use strongroom_commands::{Bus, PortError};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
 use strongroom_domain::governance::{Enrollment, TlsPublicKey};
 use strongroom_domain::key::{PossessionStatus, Protocol};
@@ -32,25 +32,25 @@ struct LogSigner {
 }
 
 impl CheckpointSigner for LogSigner {
-    fn sign(&self, _: &LogVerifier, head: TreeHead) -> Result<String, String> {
+    fn sign(&self, _: &LogVerifier, head: TreeHead) -> Result<String, PortError> {
         Ok(self.keys.sign(head, clock()).unwrap().note().to_string())
     }
 }
 
 /// No job needs these signatures, and signers ignore a wrong one.
 impl HeadSigner for LogSigner {
-    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, PortError> {
         Ok(Bytes::default())
     }
 }
 
 impl CheckpointStore for LogSigner {
-    fn keep(&self, checkpoint: &str) -> Result<(), String> {
+    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
         let keep = || *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
-        self.faults.call_blocking(keep).map_err(|_: NoResponse| "no response".to_owned())
+        self.faults.call_blocking(keep).map_err(|_: NoResponse| "no response".into())
     }
 
-    fn keep_earlier(&self, _: &[&str]) -> Result<(), String> {
+    fn keep_earlier(&self, _: &[&str]) -> Result<(), PortError> {
         Ok(())
     }
 }

@@ -6,9 +6,9 @@ use super::faults::FaultyLog;
 use super::{Scenario, clock};
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use strongroom_commands::Bus;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::Worker;
+use strongroom_commands::{Bus, reasons};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Command, KeyId, ProposalId, planned_change};
@@ -40,7 +40,7 @@ impl Scenario for CosignedCheckpoints {
         signers.mark_key_unusable(
             self.cluster.signers()[0],
             self.key,
-            "its token does not respond",
+            &reasons::signer_reports_unavailable(),
         );
         *self.connections.lock().unwrap() = Some(signers);
     }

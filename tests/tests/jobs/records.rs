@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 use strongroom_chains::bitcoin::{Chain, Destination};
-use strongroom_commands::Bus;
 use strongroom_commands::deadlines::Deadlines;
 use strongroom_commands::prices::{self, QuoteSource};
 use strongroom_commands::reconciliation::{
     CountLedger, Counters, LastComparison, ReadModel, Reconciliation, counters,
 };
 use strongroom_commands::worker::Worker;
+use strongroom_commands::{Bus, PortError, reasons};
 use strongroom_commands_testkit::{BusExt as _, participants};
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
@@ -53,8 +53,8 @@ async fn propose(bus: &Bus, seconds: [u64; 2]) {
     }
 }
 
-fn no_response(_: NoResponse) -> String {
-    "no response".to_owned()
+fn no_response(_: NoResponse) -> PortError {
+    "no response".into()
 }
 
 /// Two proposals that get no votes.
@@ -88,7 +88,7 @@ struct QuotedPrices {
 const PRICED: [Network; 3] = [Network::BITCOIN, ETHEREUM, LITECOIN];
 
 impl QuoteSource for QuotedPrices {
-    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
+    fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
         Box::pin(async move {
             self.faults.call(async { self.quotes.clone() }).await.map_err(no_response)
         })
@@ -329,7 +329,7 @@ impl ReadModel for Model {
     fn count(
         &self,
         ledger: CountLedger,
-    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
+    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, PortError>> {
         Box::pin(async move {
             let counting = async {
                 let count = |state: &State| (state.head.position.get(), counters(state));
@@ -543,7 +543,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let gaps = || open_gaps(&bus);
     let says_its_limit = || {
         let waiting = handle.waiting("reconciliation", LITECOIN);
-        waiting.is_some_and(|waiting| waiting.reason.contains("finds no others"))
+        waiting.is_some_and(|waiting| waiting.reason == reasons::awaiting_utxo_lookup())
     };
     let is_complete = || says_its_limit() && !gaps().is_empty();
     super::until(&"it has found the discrepancy", &handle, is_complete).await;
@@ -574,7 +574,9 @@ async fn a_long_scan_restarts_if_its_response_is_lost() {
     let handle = worker.handle();
     let is_scanning = || {
         let waiting = handle.waiting("reconciliation", LITECOIN);
-        waiting.is_some_and(|waiting| !waiting.is_error && waiting.reason.contains("37 %"))
+        waiting.is_some_and(|waiting| {
+            !waiting.is_error && *waiting.reason.root_cause() == reasons::balance_scan_running(37)
+        })
     };
     super::until(&"it scans", &handle, is_scanning).await;
     // Longer than any other call to a node may take.

@@ -6,7 +6,6 @@ use super::cluster::SignerCluster;
 use super::faults::{Faults, FaultyLog};
 use super::nodes::{CoreNode, LITECOIN, client};
 use super::records::Model;
-use super::signers::REFUSAL;
 use super::transfers::Node;
 use super::{Scenario, simulate, until};
 use serde_json::{Value, json};
@@ -17,11 +16,11 @@ use strongroom_commands::proof::Proofs;
 use strongroom_commands::reconciliation::{LastComparison, Reconciliation};
 use strongroom_commands::reserves::{Comparisons, Epochs, ITEM};
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
-use strongroom_commands::{Bus, ChainNodes};
+use strongroom_commands::{Bus, ChainNodes, reasons};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::{Protocol, Quarantined};
 use strongroom_domain::proposal::ProveReserves;
-use strongroom_domain::{Amount, Command};
+use strongroom_domain::{Amount, Command, Reason, reason::ReasonParam};
 use strongroom_domain_testkit::names::{INITIATOR, any_failure};
 use tokio::sync::mpsc;
 
@@ -161,7 +160,7 @@ fn a_proof_names_a_network_without_a_node() {
             comparisons: Some(Comparisons { last, request }),
         });
         let handle = worker.handle();
-        let is_told = |reason: &str| reason.contains("no node of litecoin-regtest");
+        let is_told = |reason: &Reason| *reason == reasons::reserves_need_node(LITECOIN);
         let holds = || handle.alerts().values().any(|alert| is_told(&alert.reason));
         until(&"an alert about a missing node", &handle, holds).await;
     });
@@ -174,8 +173,10 @@ fn a_node_that_is_behind_counts_no_wallet() {
         let is_behind = |worker: &WorkerHandle| {
             let blocks = worker.waiting(Blocks::NAME, LITECOIN);
             let epoch = worker.waiting(Epochs::NAME, ITEM);
-            blocks.is_some_and(|waiting| waiting.reason.contains("the node is behind"))
-                && epoch.is_some_and(|waiting| waiting.reason.contains("being compared"))
+            blocks.is_some_and(|waiting| waiting.reason.code() == "node_behind")
+                && epoch.is_some_and(|waiting| {
+                    waiting.reason == reasons::reserves_awaiting_reconciliation(vec![LITECOIN])
+                })
         };
         proof.run(is_behind).await;
         proof.is_sealed_without_its_wallet().await;
@@ -190,7 +191,7 @@ fn a_user_ends_a_proof_for_which_a_key_does_not_sign() {
         let key = bus.read(|state| *state.keys.keys().next().unwrap());
         let quarantined = Quarantined { reason: any_failure(), culprit: None };
         bus.run(Command::QuarantineKey { key, quarantined }).await;
-        proof.run(|worker| says_why(worker, "quarantined")).await;
+        proof.run(|worker| says_why(worker, &reasons::key_wrong_state("quarantined"))).await;
         proof.is_sealed_without_its_wallet().await;
     });
 }
@@ -200,13 +201,17 @@ fn a_user_ends_a_proof_for_which_a_signer_refuses_to_sign() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
         proof.faults.refuse_reserves();
-        proof.run(|worker| says_why(worker, REFUSAL)).await;
+        proof.run(|worker| says_why(worker, &reasons::signer_hsm_key_unusable())).await;
         proof.is_sealed_without_its_wallet().await;
     });
 }
 
 /// Whether an alert gives this reason for a key that has not signed.
-fn says_why(worker: &WorkerHandle, text: &str) -> bool {
-    let says = |reason: &str| reason.contains("1 wallets have not signed") && reason.contains(text);
+fn says_why(worker: &WorkerHandle, cause: &Reason) -> bool {
+    let says = |reason: &Reason| {
+        reason.code() == "reserves_awaiting_signatures"
+            && reason.param("wallets") == Some(&ReasonParam::Number(1))
+            && reason.root_cause() == cause
+    };
     worker.alerts().values().any(|alert| says(&alert.reason))
 }

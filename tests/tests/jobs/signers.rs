@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use strongroom_commands::signers::SignerEndpoint;
+use strongroom_commands::{reasons, signers::SignerEndpoint};
 use strongroom_domain::governance::{Enrollment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
@@ -24,9 +24,6 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
-
-/// What signers say that refuse to sign for a proof of reserves.
-pub(crate) const REFUSAL: &str = "its operator has locked the key away";
 
 /// A signer that has an identity and no log.
 pub(crate) struct NewSigner {
@@ -153,7 +150,7 @@ async fn respond(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u
         SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. }
             if faults.refuses_reserves() =>
         {
-            let refusal = Refusal::new(ErrorCode::SignerKey, REFUSAL);
+            let refusal = Refusal::new(ErrorCode::SignerKey, reasons::signer_hsm_key_unusable());
             serde_json::to_vec(&SignerResponse::Refused(refusal)).unwrap()
         }
         SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. }

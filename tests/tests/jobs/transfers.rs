@@ -23,7 +23,7 @@ use strongroom_commands::transfer::{
     FeeEstimate, TransferSettings, Transfers, check_payment, default_max_fee,
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
-use strongroom_commands::{Bus, ChainNodes, Request};
+use strongroom_commands::{Bus, ChainNodes, Request, reasons};
 use strongroom_commands_testkit::{BusExt as _, participants, payee, unreachable_signers};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::Role;
@@ -511,7 +511,8 @@ fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
         ));
         let handle = worker.handle();
         let waiting = || handle.waiting(Transfers::NAME, transfer);
-        let waits_for_node = || waiting().is_some_and(|wait| wait.reason.contains("lacks block 4"));
+        let waits_for_node =
+            || waiting().is_some_and(|wait| wait.reason == reasons::node_behind(ETHEREUM, 4));
         until(&"a wait for the node", &handle, waits_for_node).await;
         assert!(handle.alerts().is_empty());
         is_behind.store(false, Ordering::Relaxed);

@@ -16,7 +16,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::Transfer;
-use strongroom_domain::{ErrorCode, Refusal, SignerId};
+use strongroom_domain::{ErrorCode, Refusal, SignerId, reasons};
 use strongroom_domain_testkit::repetitions::part_or_all;
 
 /// The only transfer.
@@ -248,7 +248,7 @@ impl Honest {
         let mut troubles = Vec::new();
         for (signer, loss) in members(signers).zip(round.losses) {
             let reached = has(moment.up, signer) && loss != Loss::Request;
-            let away = SignerFailure::Unavailable("no response".to_owned());
+            let away = SignerFailure::Unavailable(reasons::connection_broken());
             let response = if reached {
                 self.request_signature(&mut next, &log, signer)
             } else {
@@ -289,7 +289,7 @@ impl Honest {
             ));
         };
         if !participant.signs(signer, ground, moment.tick, self.flaw) {
-            let reason = "it abstained, or another attempt is in the signing history";
+            let reason = reasons::signer_has_abstained();
             return Err(refused(Refusal::new(ErrorCode::SignerAttemptConflict, reason)));
         }
         moment.unfounded |= !ground.stands(moment.tick, participant.is_in_time(ground));
@@ -345,7 +345,7 @@ impl Honest {
             current: &current,
             refused: &ids(life.refused),
             unable_signers: &members(0b111 & !moment.up)
-                .map(|number| (cast::signer(number), "it is down".to_owned()))
+                .map(|number| (cast::signer(number), reasons::connection_broken()))
                 .collect(),
             next: turns.choose(&list(moment.up & !life.refused), 2).as_deref(),
             failures: u32::from(tries),

@@ -82,7 +82,10 @@ fn every_state_of_a_key_has_its_step() {
 #[test]
 fn the_server_waits_only_for_refusals_that_end_by_themselves() {
     for code in ErrorCode::ALL {
-        let stop = stop_after_response(A, SignerResponse::Refused(Refusal::new(*code, "reason")));
+        let stop = stop_after_response(
+            A,
+            SignerResponse::Refused(Refusal::new(*code, reasons::key_not_found())),
+        );
         let passes = [
             ErrorCode::SignerLogBehind,
             ErrorCode::SignerNotWitnessed,
@@ -98,14 +101,28 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
         }
     }
     let away = SignerResponse::Unavailable { reason: "no token".to_owned() };
-    assert_eq!(stop_after_response(A, away), Stop::Wait(format!("signer {A}: no token")));
+    assert_eq!(
+        stop_after_response(A, away),
+        Stop::wait(reasons::signer_problem(A, reasons::signer_reports_unavailable()))
+    );
     for response in [
-        SignerResponse::Corrupt { reason: "a wrong proof".into(), culprit: Some(B) },
+        SignerResponse::Corrupt { reason: reasons::partial_signature_rejected(), culprit: Some(B) },
         SignerResponse::Confirmed { confirmed: confirmed(B) },
         SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },
     ] {
         assert!(matches!(stop_after_response(A, response), Stop::Fail { .. }));
     }
+}
+
+#[test]
+fn slow_participants_share_one_reason() {
+    let slow = more_severe(Some(Stop::wait_for(A)), Stop::wait_for(B));
+    let both = reasons::awaiting_participants(vec![A, B]);
+    assert_eq!(slow.clone().into_error(), StepError::Unavailable(both.clone()));
+
+    let witnesses = reasons::ceremony_awaits_witnesses(7, Vec::new());
+    let blocked = more_severe(Some(slow), Stop::wait(witnesses.clone())).into_error();
+    assert_eq!(blocked, StepError::Unavailable(reasons::ceremony_blocked(vec![both, witnesses])));
 }
 
 #[test]

@@ -25,8 +25,8 @@ async fn respond(peer: &mut DuplexStream, id: u64, response: &SignerResponse) {
     peer.write_all(&encode(id, &body).unwrap()).await.unwrap();
 }
 
-fn refused(reason: &str) -> SignerResponse {
-    SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
+fn refused(tag: &str) -> SignerResponse {
+    SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reasons::connect_failed(tag)))
 }
 
 #[tokio::test]
@@ -68,9 +68,9 @@ async fn all_callers_get_an_error_when_the_connection_ends() {
             drop(peer);
         }
     );
-    let over = LinkError::Closed("the signer closed the connection".to_owned());
+    let over = LinkError::Closed(reasons::connection_closed_by_signer());
     assert_eq!((first, second), (Err(over.clone()), Err(over)));
-    assert_eq!(link.closed().await, "the signer closed the connection");
+    assert_eq!(link.closed().await, reasons::connection_closed_by_signer());
 }
 
 #[tokio::test]
@@ -108,20 +108,19 @@ async fn a_silent_signer_is_disconnected_only_if_it_owes_a_response() {
     });
     assert_eq!(told, Ok(refused("here")));
     let told = link.request(&SignerRequest::Status).await;
-    assert_eq!(told, Err(LinkError::Closed("the signer does not respond".to_owned())));
+    assert_eq!(told, Err(LinkError::Closed(reasons::response_timed_out(SILENCE_TIMEOUT))));
 }
 
 #[tokio::test]
 async fn a_closed_connection_refuses_requests() {
     let (link, _peer) = pair();
-    link.close("enough");
+    link.close();
     let told = link.request(&SignerRequest::Status).await;
-    assert_eq!(told, Err(LinkError::Closed("enough".to_owned())));
+    assert_eq!(told, Err(LinkError::Closed(reasons::connection_closed_by_server())));
 }
 
-#[tokio::test]
-async fn links_for_programmers_are_removed_from_reasons() {
-    let (link, _peer) = pair();
-    link.close("peer closed connection: https://docs.rs/rustls/latest/rustls/manual");
-    assert_eq!(link.closed().await, "peer closed connection");
+#[test]
+fn links_for_programmers_are_removed_from_reasons() {
+    let reason = broken("peer closed connection: https://docs.rs/rustls/latest/rustls/manual");
+    assert_eq!(reason.diagnostic(), Some("peer closed connection"));
 }

@@ -4,12 +4,12 @@ use super::witness::TestWitness;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use strongroom_commands::Bus;
 use strongroom_commands::checkpoints::{
     CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
     Checkpoints, CosignedCheckpoint, Witness,
 };
 use strongroom_commands::worker::{Wakeup, Worker};
+use strongroom_commands::{Bus, PortError};
 use strongroom_commands_testkit::{BusExt as _, empty_bus};
 use strongroom_domain::Network;
 use strongroom_domain_testkit::{
@@ -45,7 +45,7 @@ impl Keys {
 }
 
 impl CheckpointSigner for Keys {
-    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, PortError> {
         assert_eq!(*log, self.keys.verifier());
         self.signed.fetch_add(1, Ordering::SeqCst);
         let now = strongroom_eventlog::Timestamp::from_micros(clock().micros());
@@ -68,15 +68,15 @@ impl MemoryKeeper {
 }
 
 impl CheckpointStore for MemoryKeeper {
-    fn keep(&self, checkpoint: &str) -> Result<(), String> {
+    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
         if let Some(reason) = self.broken.lock().unwrap().clone() {
-            return Err(reason);
+            return Err(reason.into());
         }
         *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
         Ok(())
     }
 
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), String> {
+    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
         *self.earlier.lock().unwrap() = checkpoints.iter().map(ToString::to_string).collect();
         Ok(())
     }

@@ -8,7 +8,11 @@
 use super::publisher::{PublisherParts, append, on_demand};
 use super::witness::Mood;
 use std::time::Duration;
-use strongroom_commands::checkpoints::{CheckpointSettings, Witness as _};
+use strongroom_commands::{
+    checkpoints::{CheckpointSettings, Witness as _},
+    reasons,
+};
+use strongroom_domain::{Reason, reason::ReasonParam};
 use strongroom_eventlog::{Digest, TreeHead};
 use strongroom_store::tree_head;
 
@@ -29,9 +33,8 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
     parts.witnesses[1].set_mood(Mood::Away);
     let next = append(&parts.bus).await;
-    let unwitnessed = publisher.wait_until_witnessed(next, 1).await.unwrap_err().to_string();
-    assert!(unwitnessed.contains("1 of 2 cosignatures"), "{unwitnessed}");
-    assert!(unwitnessed.contains("away"), "{unwitnessed}");
+    let unwitnessed = publisher.wait_until_witnessed(next, 1).await.unwrap_err();
+    assert_witnesses_away(&unwitnessed.reason, 1, 2);
     assert_eq!(parts.checkpoint_cache.size(), position, "what counted before still does");
     let health = publisher.health();
     assert!(health.failed > 0 && health.trouble.is_some(), "{health:?}");
@@ -54,9 +57,8 @@ async fn a_key_with_threshold_two_needs_one_more_witness() {
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
-    let unwitnessed = publisher.wait_until_witnessed(position, 2).await.unwrap_err().to_string();
-    assert!(unwitnessed.contains("2 of 3 cosignatures"), "{unwitnessed}");
-    assert!(unwitnessed.contains("away"), "{unwitnessed}");
+    let unwitnessed = publisher.wait_until_witnessed(position, 2).await.unwrap_err();
+    assert_witnesses_away(&unwitnessed.reason, 2, 3);
     drop(publisher);
     let publisher = parts.publish(often());
     parts.witnesses[0].set_mood(Mood::Willing);
@@ -167,7 +169,7 @@ async fn a_witness_that_is_ahead_of_the_log_raises_an_alert() {
         }
         tokio::task::yield_now().await;
     };
-    assert!(alert.reason.contains("older copy"), "{alert:?}");
+    assert_eq!(alert.reason.root_cause().code(), "witness_ahead_of_log");
     let name = publisher.health().forks.pop_first().unwrap();
     let shown = parts.checkpoint_cache.newest().unwrap();
     assert!(
@@ -270,7 +272,7 @@ async fn a_caller_does_not_wait_for_an_entry_that_does_not_exist() {
     let publisher = parts.publish(on_demand());
     let position = append(&parts.bus).await;
     let reason = publisher.wait_until_witnessed(position + 1, 1).await.unwrap_err().reason;
-    assert_eq!(reason, format!("the log ends at {position}"));
+    assert_eq!(reason, reasons::position_past_log_end(position));
 }
 
 #[tokio::test]
@@ -295,4 +297,13 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     covered.await.unwrap().unwrap();
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
     assert_eq!(shown.text.matches('\u{2014}').count(), 2 + 3, "{}", shown.text);
+}
+
+fn assert_witnesses_away(reason: &Reason, count: u64, needed: u64) {
+    assert_eq!(reason.code(), "cosignatures_missing");
+    assert_eq!(reason.param("count"), Some(&ReasonParam::Number(count)));
+    assert_eq!(reason.param("needed"), Some(&ReasonParam::Number(needed)));
+    let Some(ReasonParam::List(witnesses)) = reason.param("witnesses") else { panic!("{reason}") };
+    let is_away = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.diagnostic() == Some("away"));
+    assert!(witnesses.iter().any(is_away), "{reason}");
 }

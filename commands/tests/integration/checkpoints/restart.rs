@@ -20,7 +20,11 @@ async fn a_checkpoint_is_saved_before_it_is_published() {
     while publisher.health().trouble.is_none() {
         tokio::task::yield_now().await;
     }
-    assert!(publisher.health().trouble.unwrap().contains("the disk is full"));
+    let trouble = publisher.health().trouble.unwrap();
+    assert_eq!(
+        (trouble.code(), trouble.diagnostic()),
+        ("checkpoint_write_failed", Some("the disk is full"))
+    );
     *parts.keeper.broken.lock().unwrap() = None;
     let shown = publisher.publish(position).await.unwrap();
     assert!(shown.head.size >= position);

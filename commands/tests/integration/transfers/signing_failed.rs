@@ -4,13 +4,13 @@
 //! has the whole key.
 
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_commands::signers::SignerSelection;
 use strongroom_commands::transfer::{
     FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure,
 };
+use strongroom_commands::{reasons, signers::SignerSelection};
 use strongroom_domain::key::Confirmed;
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::{Bytes, Digest, ErrorCode, Head, Refusal, SignerId, Timestamp};
+use strongroom_domain::{Bytes, Digest, ErrorCode, Head, Reason, Refusal, SignerId, Timestamp};
 use uuid::Uuid;
 
 const A: SignerId = SignerId(Uuid::from_u128(1));
@@ -21,7 +21,7 @@ const PARTICIPANTS: [SignerId; 3] = [A, B, C];
 #[test]
 fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
     for code in ErrorCode::ALL {
-        let refusal = Refusal::new(*code, "reason");
+        let refusal = Refusal::new(*code, reasons::key_not_found());
         let failure = signer_failure(A, SignerResponse::Refused(refusal.clone()));
         let temporary = [
             ErrorCode::SignerLogBehind,
@@ -56,15 +56,18 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
 
 #[test]
 fn only_a_named_culprit_counts_as_proof_of_cheating() {
-    let reason = || "reason".to_owned();
-    let unavailable = SignerResponse::Unavailable { reason: reason() };
-    assert_eq!(signer_failure(A, unavailable), SignerFailure::Unavailable(reason()));
-    let corrupt_disk = SignerResponse::Corrupt { reason: reason().into(), culprit: None };
+    let reason = reasons::partial_signature_rejected;
+    let unavailable = SignerResponse::Unavailable { reason: "no HSM".to_owned() };
+    assert_eq!(
+        signer_failure(A, unavailable),
+        SignerFailure::Unavailable(reasons::signer_reports_unavailable())
+    );
+    let corrupt_disk = SignerResponse::Corrupt { reason: reason(), culprit: None };
     assert!(
         matches!(signer_failure(A, corrupt_disk), SignerFailure::Unavailable(_)),
         "a corrupt disk proves nothing"
     );
-    let corrupt = SignerResponse::Corrupt { reason: reason().into(), culprit: Some(B) };
+    let corrupt = SignerResponse::Corrupt { reason: reason(), culprit: Some(B) };
     let cheated = SignerFailure::Cheated { reason: reason(), culprit: Some(B) };
     assert_eq!(signer_failure(A, corrupt), cheated);
     let signer = A;
@@ -100,9 +103,9 @@ fn subsets() -> impl Iterator<Item = BTreeSet<SignerId>> {
 }
 
 /// The signers that can't be reached, and why.
-fn unable_signers(reachable: &BTreeSet<SignerId>) -> BTreeMap<SignerId, String> {
+fn unable_signers(reachable: &BTreeSet<SignerId>) -> BTreeMap<SignerId, Reason> {
     let away = PARTICIPANTS.into_iter().filter(|id| !reachable.contains(id));
-    away.map(|id| (id, "connection refused".to_owned())).collect()
+    away.map(|id| (id, reasons::connection_broken())).collect()
 }
 
 /// Calls `check` for every failure that a 2-of-3 key, an HSM's key and a pool can meet.
@@ -144,7 +147,7 @@ fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
 fn able(
     participants: &[SignerId],
     refused: &BTreeSet<SignerId>,
-    unable_signers: &BTreeMap<SignerId, String>,
+    unable_signers: &BTreeMap<SignerId, Reason>,
 ) -> Vec<SignerId> {
     let able = |id: &&SignerId| !unable_signers.contains_key(*id) && !refused.contains(*id);
     participants.iter().filter(able).copied().collect()
@@ -184,10 +187,14 @@ fn no_signer_that_refused_or_is_unreachable_is_asked_again() {
     });
 }
 
+fn disconnected(signer: SignerId) -> Reason {
+    reasons::signer_problem(signer, reasons::connection_broken())
+}
+
 /// An attempt of A and B that failed twice.
 fn failed<'a>(
     refused: &'a BTreeSet<SignerId>,
-    unable_signers: &'a BTreeMap<SignerId, String>,
+    unable_signers: &'a BTreeMap<SignerId, Reason>,
     next: Option<&'a [SignerId]>,
 ) -> FailedSigning<'a> {
     FailedSigning {
@@ -210,7 +217,7 @@ fn an_unreachable_signer_is_replaced_after_the_second_failure() {
     let NextAttempt::Wait(reason) = next_attempt(FailedSigning { failures: 1, ..twice }) else {
         panic!("it does not wait")
     };
-    assert!(reason.contains(&B.to_string()) && !reason.contains(&A.to_string()), "{reason}");
+    assert_eq!(reason, reasons::awaiting_attempt_signers(vec![disconnected(B)]));
     assert_eq!(next_attempt(twice), NextAttempt::Authorize(vec![A, C]));
 }
 
@@ -220,9 +227,7 @@ fn a_wait_names_the_missing_signers_until_the_approval_expires() {
     let unable_signers = unable_signers(&[A].into());
     let waits = failed(&no_signers, &unable_signers, None);
     let NextAttempt::Wait(reason) = next_attempt(waits) else { panic!("it does not wait") };
-    assert!([B, C].iter().all(|id| reason.contains(&id.to_string())), "{reason}");
-    assert!(reason.contains("connection refused"), "{reason}");
-    assert!(!reason.contains(&A.to_string()), "{reason}");
+    assert_eq!(reason, reasons::too_few_signers_available(2, 3, [B, C].map(disconnected).into()));
     let expired = next_attempt(FailedSigning { has_expired: true, ..waits });
     assert!(matches!(expired, NextAttempt::Fail(_)), "{expired:?}");
 }

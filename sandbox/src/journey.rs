@@ -29,6 +29,7 @@ use strongroom_rpc::{ChainNode, TransactionStatus};
 use uuid::Uuid;
 
 use crate::deployment::{Client, Deployment, Desk};
+use crate::reasons::{has_reason, mentions};
 use crate::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// Long enough for a busy host. Tests don't depend on it.
@@ -407,14 +408,24 @@ impl Desk {
         self.await_transfer(transfer, reached)
     }
 
-    /// Waits until a transfer gives a reason with this word for waiting, and returns its details.
-    pub fn waits_for(&self, transfer: &str, word: &str) -> Value {
-        let waits = |story: &Value| {
-            story["transaction"]["state_reason"]
-                .as_str()
-                .is_some_and(|reason| reason.contains(word))
-        };
-        self.await_transfer(transfer, waits)
+    /// Waits until a transfer's state reason, or one of its causes, has this code. Returns the
+    /// transfer's details.
+    pub fn waits_for(&self, transfer: &str, code: &str) -> Value {
+        self.waits_with_params(transfer, code, &Value::Null)
+    }
+
+    /// Like [`Self::waits_for`], for a reason with at least these parameters.
+    pub fn waits_with_params(&self, transfer: &str, code: &str, params: &Value) -> Value {
+        self.await_transfer(transfer, |story| {
+            has_reason(&story["transaction"]["state_reason"], code, params)
+        })
+    }
+
+    /// Like [`Self::waits_for`], for a reason that quotes this message from a node.
+    pub fn waits_with_message(&self, transfer: &str, fragment: &str) -> Value {
+        self.await_transfer(transfer, |story| {
+            mentions(&story["transaction"]["state_reason"], fragment)
+        })
     }
 
     /// Runs `strongroom-replay`. Returns its exit code and output.

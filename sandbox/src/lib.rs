@@ -16,6 +16,7 @@ pub mod invitations;
 pub mod journey;
 pub mod logged;
 pub mod patroni;
+pub mod reasons;
 pub mod regtest;
 pub mod screenshots;
 pub mod soak;

@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 
 use super::{Binaries, Client, Institution, User, binaries::output};
-use crate::journey::{TIMEOUT, text};
+use crate::{
+    journey::{TIMEOUT, text},
+    reasons::has_code,
+};
 
 /// The file in a deployment's directory that [`Desk::save`] writes.
 const FILE: &str = "desk.json";
@@ -107,11 +110,10 @@ impl Desk {
         });
     }
 
-    /// Waits for an alert whose reason contains `substring`.
-    pub fn await_alert(&self, substring: &str) {
-        self.initiator().wait("/alerts", TIMEOUT, |alerts| {
-            let mut alerts = alerts.as_array().expect("a list").iter();
-            alerts.any(|alert| text(alert, "reason").contains(substring))
-        });
+    /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.
+    pub fn await_alert(&self, code: &str) -> Value {
+        let alerts = self.initiator().wait("/alerts", TIMEOUT, |alerts| has_code(alerts, code));
+        let mut reasons = alerts.as_array().expect("a list").iter().map(|alert| &alert["reason"]);
+        reasons.find(|reason| has_code(reason, code)).expect("the alert").clone()
     }
 }

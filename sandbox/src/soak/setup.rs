@@ -8,10 +8,13 @@ use strongroom_domain::{FundsModel, Network};
 
 use super::signer_proxy::SignerProxy;
 use super::storm::{PARTICIPANTS, POOL};
-use crate::deployment::{Deployment, Networks, give_twin, replicate, token};
 use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
 use crate::regtest::{Anvil, Core};
 use crate::withdrawals::coins;
+use crate::{
+    deployment::{Deployment, Networks, give_twin, replicate, token},
+    reasons::mentions,
+};
 
 /// Withdrawal number n pays this amount plus n, so that no two are equal.
 const AMOUNT: u128 = 1_000_000;
@@ -125,11 +128,7 @@ fn key_of(
     if threshold == 1 {
         // The first HSM has made the key. The ceremony waits until an operator copies it to the
         // second.
-        client.wait(&path, TIMEOUT, |key| {
-            key["state_reason"]
-                .as_str()
-                .is_some_and(|waiting| waiting.contains("copy it from the HSM"))
-        });
+        client.wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "copy it from the HSM"));
         let [creator, twin] = POOL.map(|member| token(&strongroom.signers[member]));
         replicate(&creator, &twin);
     }

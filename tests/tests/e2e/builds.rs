@@ -3,8 +3,11 @@
 use serde_json::{Value, json};
 use std::{fs, io::Write as _, path::Path};
 use strongroom_domain::{Digest, Network};
-use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks},
+    reasons::has_code,
+};
 
 fn sha256(file: &Path) -> String {
     Digest::sha256(&fs::read(file).unwrap()).to_string()
@@ -24,7 +27,9 @@ fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
 /// Waits until exactly this many signers have an alert about their build.
 fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
     strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
-        let is_about_build = |alert: &&Value| alert.to_string().contains("is not admitted");
+        let is_about_build = |alert: &&Value| {
+            alert["job"] == "signers" && has_code(alert, "signer_build_not_admitted")
+        };
         alerts.as_array().unwrap().iter().filter(is_about_build).count() == count
     })
 }
@@ -56,7 +61,7 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     update(&mut strongroom, 1, &new_file);
     wait_for_alerts(&strongroom, 2);
     let transfer = strongroom.desk.start_withdrawal(&payment);
-    strongroom.desk.await_alert("only 1 run an admitted");
+    assert_eq!(strongroom.desk.await_alert("too_few_admitted_builds")["params"]["admitted"], 1);
 
     admit(&strongroom, &json!({&old: "release 1", &new: "release 2"}));
     strongroom.settle(payment.custody.network, &transfer);

@@ -6,10 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
-use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
+};
+use strongroom_sandbox::{
+    deployment::{Deployment, Desk, Networks},
+    reasons::mentions,
 };
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -179,8 +182,8 @@ impl Contracts {
         self.node.behave(&self.addresses["vault"], Mode::Paused);
         let call = self.begin_deposit();
         self.node.mine(CONFIRMED_DEPTH);
-        self.desk.waits_for(&call, "the vault is paused");
-        self.desk.await_alert("the vault is paused");
+        self.desk.waits_with_message(&call, "the vault is paused");
+        assert!(mentions(&self.desk.await_alert("call_would_fail"), "the vault is paused"));
         assert_eq!(self.allowance("vault"), 100 * DOLLAR);
         call
     }
@@ -360,7 +363,7 @@ fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
     let call = contracts.deposit_into_paused_vault();
     let order = json!({ "scope": "everything", "reason": "a report of theft" });
     let freeze = text(&contracts.desk.security_officer().post("/freezes", &order).ok(), "freeze");
-    contracts.desk.await_alert("allowance can't be changed");
+    contracts.desk.await_alert("allowance_change_refused");
     let proposal = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
     desk.post_and_approve("/proposals", &proposal);
     contracts.finish_call(&call, "failed");
@@ -405,14 +408,15 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
     contracts.node.behave(&contracts.addresses["vault"], Mode::TakesHalf);
     let call = contracts.begin_deposit();
     contracts.finish_call(&call, "broadcast");
-    contracts.desk.await_alert("the call took 50");
+    let alert = contracts.desk.await_alert("call_took_unapproved_tokens");
+    assert_eq!(alert["params"]["taken"][0]["amount"], (50 * DOLLAR).to_string());
     assert_eq!(contracts.allowance("vault"), 0);
 
     contracts.node.behave(&contracts.addresses["vault"], Mode::Usual);
     contracts
         .finish_call(&contracts.desk.start_transfer(&contracts.deposit_request()), "confirmed");
     contracts.await_available(&contracts.fund, "vault", 150 * DOLLAR);
-    contracts.desk.waits_for(&call, "the call took 50");
+    contracts.desk.waits_with_params(&call, "call_took_unapproved_tokens", &alert["params"]);
 
     contracts.node.mine(FINALIZED_DEPTH);
     contracts.desk.wait_for(&call, &["confirmed"]);
@@ -492,7 +496,7 @@ fn a_reorg_moves_an_unwrap(contracts: &Contracts) {
     contracts.await_books();
     contracts.node.reorg(CONFIRMED_DEPTH);
     // The server takes the ether back, and submits the call again.
-    contracts.desk.await_alert("a reorg has undone the transfer");
+    contracts.desk.await_alert("confirmation_reverted");
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();
 }

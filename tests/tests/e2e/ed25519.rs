@@ -4,8 +4,11 @@
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::Stdio;
-use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks},
+    reasons::mentions,
+};
 
 /// Runs a signer's command with typed input.
 fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
@@ -84,11 +87,10 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let lost = participants[1].clone();
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
     strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
-    strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
-        key["state_reason"]
-            .as_str()
-            .is_some_and(|reason| reason.contains("share from its backup first"))
-    });
+    strongroom
+        .desk
+        .initiator()
+        .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[1].stop();
     at_desk(&strongroom, 1, &["restore", "--key", &key], &shards);
     strongroom.signers[1].start();

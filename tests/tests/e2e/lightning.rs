@@ -255,7 +255,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
         let held = strongroom.networks.lightning().hold_invoice(PAID);
         let transfer = strongroom.desk.start_withdrawal(&custody.withdrawal(&held.invoice, PAID));
         strongroom.networks.lightning().await_payment(&held);
-        strongroom.desk.waits_for(&transfer, "Bitcoin block");
+        strongroom.desk.waits_with_message(&transfer, "Bitcoin block");
         assert_eq!(
             strongroom.desk.available(&custody.account),
             before - PAID - max_fee,
@@ -274,7 +274,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
         strongroom.gate().start();
         strongroom.server.start();
         if !is_settled_meanwhile {
-            strongroom.desk.waits_for(&transfer, "Bitcoin block");
+            strongroom.desk.waits_with_message(&transfer, "Bitcoin block");
             strongroom.networks.lightning().settle(&held);
         }
         let confirmed = strongroom.desk.wait_for(&transfer, &["confirmed"]);
@@ -342,13 +342,12 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         let invoice = strongroom.networks.lightning().payee.invoice(amount, 120);
         let payment = Payment { max_fee, ..custody.withdrawal(&invoice, amount) };
         let transfer = strongroom.desk.start_withdrawal(&payment);
-        strongroom.desk.waits_for(&transfer, reason);
+        strongroom.desk.waits_with_message(&transfer, reason);
         (invoice, transfer)
     });
     strongroom.networks.lightning_mut().end_turn();
     let client = strongroom.desk.initiator();
-    let is_told = |alerts: &Value| alerts.to_string().contains("open a channel");
-    client.wait("/alerts", TIMEOUT, is_told);
+    strongroom.desk.await_alert("lightning_undeliverable");
     assert_eq!(
         strongroom.desk.available(&custody.account),
         PAID / 2 - max_fee - 1,
@@ -383,7 +382,7 @@ fn a_gate_refuses_to_work_with_an_older_copy_of_lnds_data() {
     strongroom.gate().start();
     let invoice = strongroom.networks.lightning().invoice(PAID);
     let transfer = strongroom.desk.start_withdrawal(&custody.withdrawal(&invoice, PAID));
-    strongroom.desk.waits_for(&transfer, "lnd's data is older");
+    strongroom.desk.waits_with_message(&transfer, "lnd's data is older");
     assert_eq!(strongroom.networks.lightning().received(&invoice), 0);
     strongroom.audit_and_stop();
 }

@@ -25,7 +25,11 @@ fn with_too_few_witnesses_only_signing_stops() {
     strongroom.deposit(&custody, deposit);
     let payment = Payment { custody, destination, amount, max_fee };
     let transfer = strongroom.desk.start_withdrawal(&payment);
-    let waiting = strongroom.desk.waits_for(&transfer, "of 3 cosignatures");
+    let waiting = strongroom.desk.waits_with_params(
+        &transfer,
+        "cosignatures_missing",
+        &json!({ "needed": 3 }),
+    );
     assert_eq!(waiting["transaction"]["state"], "signing");
     let view = strongroom.desk.initiator().get("/log/checkpoint").ok();
     assert!(view["size"].as_u64() < view["entries"].as_u64(), "{view}");

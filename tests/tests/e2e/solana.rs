@@ -161,7 +161,7 @@ fn pay_despite_memos(networks: Networks) {
     let transfer = text(&response, "transaction");
     demand(true);
     desk.approve(&text(&response, "proposal"));
-    desk.waits_for(&transfer, "memo");
+    desk.waits_with_message(&transfer, "memo");
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     assert_eq!(story["attempts"], json!([]));
     demand(false);

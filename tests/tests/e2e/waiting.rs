@@ -16,7 +16,7 @@ fn a_large_withdrawal_can_be_stopped_during_its_time_lock() {
     let stopped = strongroom.desk.start_withdrawal(&payment.with_amount(WAITS_ABOVE + 1));
     let paid = strongroom.desk.start_withdrawal(&payment.with_amount(WAITS_ABOVE + 2));
     // The transfer says until when it waits, and has no transaction.
-    strongroom.desk.waits_for(&stopped, "time lock");
+    strongroom.desk.waits_for(&stopped, "awaiting_time_lock");
     let story = officer.get(&format!("/transactions/{stopped}")).ok();
     assert_eq!(story["transaction"]["state"], "approved", "{story}");
     assert_eq!(story["attempts"], json!([]), "{story}");
@@ -45,7 +45,7 @@ fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
         json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a report" });
     let freeze = text(&officer.post("/freezes", &freeze_request).ok(), "freeze");
     strongroom.signal_signers("CONT");
-    strongroom.desk.waits_for(&transfer, "frozen");
+    strongroom.desk.waits_for(&transfer, "wallet_frozen");
     let request = strongroom.desk.request(&payment);
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "frozen");

@@ -106,11 +106,9 @@ impl AwaitedDeposit {
     }
 
     /// Waits until a field of the deposit's row contains the text.
-    async fn until(&self, server: &Running, token: &str, field: &str, text: &str) {
+    async fn until(&self, server: &Running, token: &str, pointer: &str, expected: Value) {
         let id = self.id.to_string();
-        let matches = |row: &Value| {
-            row["deposit"] == id && row[field].as_str().is_some_and(|value| value.contains(text))
-        };
+        let matches = |row: &Value| row["deposit"] == id && row.pointer(pointer) == Some(&expected);
         for _ in 0..1000 {
             let page = server.get(token, "/deposits").await.body;
             if page["items"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
@@ -118,7 +116,7 @@ impl AwaitedDeposit {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        panic!("never {text}: {}", server.get(token, "/deposits").await.body);
+        panic!("never {expected}: {}", server.get(token, "/deposits").await.body);
     }
 }
 
@@ -133,7 +131,7 @@ async fn a_deposit_is_credited_after_an_attestation() {
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
-    deposit.until(&server, &eve, "state_reason", "1 more required").await;
+    deposit.until(&server, &eve, "/state_reason/params/cause/params/missing", json!(1)).await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
     assert_eq!(observers, json!([{ "service_account": OBSERVER, "last_entry_at": null }]));
 
@@ -143,7 +141,7 @@ async fn a_deposit_is_credited_after_an_attestation() {
     let position = response["position"].as_u64().unwrap();
     let entries = observer.entries(position - 1, 0).await.unwrap();
     assert!(String::from_utf8_lossy(&entries[0].payload).contains("reconciliation.observed"));
-    deposit.until(&server, &eve, "state", "credited").await;
+    deposit.until(&server, &eve, "/state", json!("credited")).await;
     let status = server.get(&eve, "/reconciliation").await.body;
     assert!(status["observers"][0]["last_entry_at"].is_string(), "{status}");
     let repeated = observer.post("/api/v1/attestations", "second", &body).await.unwrap();
@@ -165,7 +163,7 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
         observer.post("/api/v1/attestations", "k", &forged).await,
         "observer's signature",
     );
-    deposit.until(&server, &eve, "state", "pending-screening").await;
+    deposit.until(&server, &eve, "/state", json!("pending-screening")).await;
     server.stop().await;
 }
 

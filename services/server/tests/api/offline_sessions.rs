@@ -121,8 +121,7 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
         if let Some(alert) = alerts.find(|alert| alert["subject"] == SIGNER) {
             assert_eq!(alert["role"], "key-custodian");
             assert_eq!(alert["label"], "vault-1");
-            let reason = alert["reason"].as_str().unwrap();
-            assert!(reason.starts_with("no offline session has tested"), "{reason}");
+            assert_eq!(alert["reason"]["code"], "offline_session_overdue");
             server.stop().await;
             return;
         }

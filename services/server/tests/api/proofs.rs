@@ -223,7 +223,8 @@ async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     assert!(unavailable.text("detail").contains("0 of 4 cosignatures"), "{unavailable:?}");
     let ready = server.raw("/readyz", None).await;
     assert_eq!(ready.status, 200, "everything else works");
-    assert!(ready.text().contains("no new checkpoint: 0 of 4 cosignatures"));
+    let ready = ready.text();
+    assert!(ready.contains("no new checkpoint") && ready.contains("0 of 4 cosignatures"));
     assert_eq!(server.raw("/checkpoint", None).await.status, 503);
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
     assert_eq!(server.post(&home.token("ian"), "/accounts", "k", &body).await.status, 201);

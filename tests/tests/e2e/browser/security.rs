@@ -137,13 +137,13 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         browser.await_text("main table", what);
         browser.tab_to(&format!("a[href='/withdrawals/{transfer}']"));
         browser.press(Key::Enter);
-        browser.await_text("h1", &format!("Waiting for {what}"));
+        browser.await_text("h1", what);
         browser.assert_fits();
     };
-    waits_for("approvers: 0 of");
+    waits_for("for approvers: 0 of");
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["approved"]);
-    waits_for("time lock");
+    waits_for("time lock ends in");
 
     // What needs a human is also an alert.
     let freeze = json!({
@@ -155,7 +155,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     };
     desk.initiator().wait("/alerts", TIMEOUT, is_told);
     read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
-    browser.await_text("section[aria-labelledby='alerts']", "You: propose to lift the freeze");
+    browser.await_text("section[aria-labelledby='alerts']", "You: Propose to lift the freeze");
     browser.tab_to(&format!("#alerts + table a[href='/withdrawals/{transfer}']"));
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));

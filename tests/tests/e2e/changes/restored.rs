@@ -8,8 +8,11 @@ use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks, SignerProcess},
+    reasons::mentions,
+};
 
 /// A command in a terminal, which util-linux's `script` provides.
 struct Terminal {
@@ -152,11 +155,8 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     // The change waits for the operator, while payments continue with the other signers.
     let path = format!("/keys/{}", key.id);
     let client = strongroom.desk.initiator();
-    client.wait(&path, TIMEOUT, |key| {
-        key["state_reason"]
-            .as_str()
-            .is_some_and(|reason| reason.contains("share from its backup first"))
-    });
+    client
+        .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[0].stop();
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&lost));
     restore(&strongroom, &key.id, 0, &shards);
@@ -200,11 +200,10 @@ fn a_lost_share_is_restored_at_another_signer() {
         key.propose_change(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
     strongroom.desk.approve(&proposal);
     let path = format!("/keys/{}", key.id);
-    strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
-        key["state_reason"]
-            .as_str()
-            .is_some_and(|reason| reason.contains("share from its backup first"))
-    });
+    strongroom
+        .desk
+        .initiator()
+        .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[heir].stop();
     restore(&strongroom, &key.id, heir, &shards);
     strongroom.signers[heir].start();

@@ -3,7 +3,7 @@
 
 use super::start;
 use serde_json::json;
-use strongroom_sandbox::journey::text;
+use strongroom_sandbox::reasons::has_reason;
 
 #[test]
 fn a_key_change_with_a_silent_participant_fails_with_its_name() {
@@ -22,10 +22,9 @@ fn a_key_change_with_a_silent_participant_fails_with_its_name() {
         "payments need two, and two are there"
     );
     assert_eq!(key.await_change(), 1, "the shares of before stay");
-    let reason = text(&key.details(), "change_reason");
-    for part in ["waited 4 s", silent.as_str(), "request one that drops it"] {
-        assert!(reason.contains(part), "no {part} in {reason}");
-    }
+    let reason = key.details()["change_reason"].take();
+    assert!(has_reason(&reason, "key_change_timed_out", &json!({ "timeout": 4 })), "{reason}");
+    assert!(reason.to_string().contains(&silent), "{reason}");
     assert_eq!(key.events("key.change-failed"), 1);
 
     // If two participants are silent, the reason names both.
@@ -33,7 +32,7 @@ fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let proposal = key.propose_change(&json!({}));
     strongroom.desk.approve(&proposal);
     assert_eq!(key.await_change(), 1);
-    let reason = text(&key.details(), "change_reason");
+    let reason = key.details()["change_reason"].to_string();
     for missing in [&strongroom.signers[1].id, &silent] {
         assert!(reason.contains(missing.as_str()), "all who are missing are named: {reason}");
     }

@@ -80,8 +80,11 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     strongroom.signers[1].start();
     let transfer = strongroom.desk.start_withdrawal(&payment);
     let participant = strongroom.signers[1].id.clone();
-    let waiting = strongroom.desk.waits_for(&transfer, "key share is unusable");
-    assert!(text(&waiting["transaction"], "state_reason").contains(&participant), "{waiting}");
+    let waiting = strongroom.desk.waits_for(&transfer, "signer_share_unusable");
+    assert!(
+        waiting["transaction"]["state_reason"]["params"].to_string().contains(&participant),
+        "{waiting}"
+    );
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
 

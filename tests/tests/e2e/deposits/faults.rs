@@ -114,7 +114,11 @@ async fn a_node_on_another_chain_raises_an_alert() {
     let watching = watched.watch_anvil(&node);
     watching.until_in_trouble().await;
     let (_, alert) = watching.worker.handle().alerts().pop_first().expect("an alert");
-    assert!(alert.reason.contains("wrong chain: expected 31337"), "{alert:?}");
+    assert_eq!(alert.reason.code(), "node_on_wrong_chain");
+    assert!(
+        alert.reason.diagnostic().unwrap().contains("wrong chain: expected 31337"),
+        "{alert:?}"
+    );
     node.must("anvil_setChainId", json!([31_337]));
     watching.until_read(0).await;
     watching.kill();

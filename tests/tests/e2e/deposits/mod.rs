@@ -17,7 +17,8 @@ use strongroom_commands::{Bus, ChainNodes};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, empty_bus, simulated_signers};
 use strongroom_domain::deposit::Deposit;
 use strongroom_domain::{
-    AccountId, Address, DepositId, Network, RecordedEntry, State, Stream, WalletId,
+    AccountId, Address, DepositId, Network, Reason, RecordedEntry, State, Stream, WalletId,
+    reason::ReasonParam,
 };
 use strongroom_domain_testkit::names::clock;
 use strongroom_eventlog::Position;
@@ -150,8 +151,11 @@ impl Watching {
         let started = Instant::now();
         loop {
             let waiting = self.worker.handle().waiting("blocks", self.network);
-            let reason = waiting.map(|waiting| waiting.reason.to_string());
-            let block = |reason: &String| reason.strip_prefix("block ")?.parse().ok();
+            let reason = waiting.map(|waiting| waiting.reason);
+            let block = |reason: &Reason| match (reason.code(), reason.param("height")) {
+                ("awaiting_block", Some(ReasonParam::Number(height))) => Some(*height),
+                _ => None,
+            };
             if reason.as_ref().is_some_and(|reason| expected(block(reason))) {
                 return;
             }

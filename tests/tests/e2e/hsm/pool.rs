@@ -5,8 +5,11 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, replicate};
 use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::{
+    deployment::{Deployment, replicate},
+    reasons::mentions,
+};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -38,8 +41,9 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     // The creator has confirmed. The other signer says what its operator must do, and the ceremony
     // waits.
     client.wait(&path, TIMEOUT, |key| {
-        let waiting = key["state_reason"].as_str().unwrap_or_default();
-        waiting.contains("copy it from the HSM") && waiting.contains(participants[1].as_str())
+        let waiting = &key["state_reason"];
+        mentions(waiting, "copy it from the HSM")
+            && waiting["params"]["signer"] == participants[1].as_str()
     });
     replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));
     client.wait(&path, TIMEOUT, |key| {

@@ -14,6 +14,7 @@ use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text},
+    reasons::has_reason,
     regtest::BitcoinRegtest as _,
 };
 use tempfile::TempDir;
@@ -128,7 +129,11 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert!(early.contains("transfer-state"), "{early}");
     strongroom.desk.approve(&proposal);
     let path = format!("/transactions/{transfer}");
-    let story = strongroom.desk.waits_for(&transfer, "oslo, zurich");
+    let story = strongroom.desk.waits_with_params(
+        &transfer,
+        "multisig_incomplete",
+        &json!({ "cosigners": ["oslo", "zurich"] }),
+    );
     let signed = |story: &Value| {
         let cosigners = story["cosigners"].as_array().unwrap().iter();
         cosigners.filter(|cosigner| cosigner["signed"] == true).count()
@@ -159,7 +164,7 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
     // The signatures of one payment can't be used for another.
     let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
-    strongroom.desk.waits_for(&next, "1 of 2 cosigners");
+    strongroom.desk.waits_with_params(&next, "multisig_incomplete", &progress(1, 2));
     let foreign = psbt(&strongroom, &["import", &next, back.to_str().unwrap()]).unwrap_err();
     assert!(foreign.contains("another transaction"), "{foreign}");
     strongroom.verify_log();
@@ -180,7 +185,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let (deposit, amount, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     let transfer = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount));
-    strongroom.desk.waits_for(&transfer, "3 of 7 cosigners");
+    strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(3, 7));
     let mut psbt_file = strongroom.root.join("out");
     psbt(&strongroom, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
     for (number, host) in hosts.iter().take(4).enumerate() {
@@ -292,7 +297,7 @@ impl CosignerSession<'_> {
     fn completed(&self, name: &str, amount: u128) -> Completed {
         let Self { strongroom, custody, cosigner } = *self;
         let transfer = strongroom.desk.start_withdrawal(&payment(strongroom, custody, amount));
-        strongroom.desk.waits_for(&transfer, "1 of 2 cosigners");
+        strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(1, 2));
         let (out, back) = self.files(name);
         psbt(strongroom, &["export", &transfer, out.to_str().unwrap()]).unwrap();
         sign(
@@ -331,9 +336,11 @@ fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.cancel_stuck(transfer);
     strongroom.desk.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return-authorized")
-            && story["transaction"]["state_reason"]
-                .as_str()
-                .is_some_and(|why| why.contains("1 of 2 cosigners"))
+            && has_reason(
+                &story["transaction"]["state_reason"],
+                "multisig_incomplete",
+                &progress(1, 2),
+            )
     });
 }
 
@@ -380,4 +387,9 @@ pub(crate) fn sign(
     }
     let refused = offline(&strongroom.desk.binaries, &arguments, leaves).unwrap_err();
     offline(&strongroom.desk.binaries, &arguments, &with_fee(&refused, leaves)).unwrap()
+}
+
+/// The parameters of the reason `multisig_incomplete`.
+fn progress(signed: u8, threshold: u8) -> Value {
+    json!({ "signed": signed, "threshold": threshold })
 }

@@ -12,9 +12,12 @@ use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
-use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks},
+    reasons::has_reason,
+};
 
 use super::stolen_log::StolenLog;
 use super::{AlertReceiver, await_signature, enroll_observer};
@@ -153,8 +156,11 @@ impl Depositor {
     /// Waits until the API says that a deposit of the account waits for the observer.
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
         self.await_deposits(strongroom, "pending-screening", |page| {
-            let reason = page["items"][0]["state_reason"].as_str();
-            reason.is_some_and(|reason| reason.contains("1 more required"))
+            has_reason(
+                &page["items"][0]["state_reason"],
+                "attestations_missing",
+                &json!({ "missing": 1 }),
+            )
         });
     }
 
@@ -340,7 +346,7 @@ impl CanceledPayment {
     fn await_cancellation(&self, strongroom: &Deployment) {
         println!("{}: the payment's cancellation waits for blocks", self.network());
         if self.must_expire() {
-            strongroom.desk.waits_for(&self.transfer, "no finalized block");
+            strongroom.desk.waits_for(&self.transfer, "plan_earlier_attempt_live");
             return;
         }
         let is_sent = |attempt: &Value| {

@@ -171,7 +171,7 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     for transfer in &transfers[1..] {
         assert!(strongroom.settle(network, transfer)["transaction"]["batch"].is_null());
     }
-    strongroom.desk.waits_for(&transfers[0], "frozen");
+    strongroom.desk.waits_for(&transfers[0], "destination_frozen");
     let users = &strongroom.desk;
     let release = users.security_officer().post("/proposals", &unfreeze).ok();
     users.approve(&text(&release, "proposal"));

@@ -32,7 +32,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     // Replaced once the max fee is raised, and not before.
     let transfer = strongroom.desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
     let first = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.desk.waits_for(&transfer, "max fee");
+    strongroom.desk.waits_for(&transfer, "plan_above_max_fee");
     assert_eq!(pool(&strongroom), [text(&first, "txid")]);
     strongroom.desk.raise_max_fee(&transfer, RAISED);
     let second = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
@@ -100,7 +100,7 @@ fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
     let desk = &strongroom.desk;
     let transfer = desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
     let first = desk.await_attempt(&transfer, 1, "broadcast_at");
-    desk.waits_for(&transfer, "max fee");
+    desk.waits_for(&transfer, "plan_above_max_fee");
     desk.raise_max_fee(&transfer, RAISED);
     // The node refuses the replacement. It is signed, so the server watches for it too.
     desk.await_attempt(&transfer, 2, "signed_at");

@@ -40,7 +40,7 @@ fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
     let transfer = desk.start_withdrawal(&payments[1]);
     desk.await_attempt(&transfer, 1, "broadcast_at");
     desk.cancel_stuck(&transfer);
-    desk.waits_for(&transfer, "no finalized block");
+    desk.waits_for(&transfer, "plan_earlier_attempt_live");
     expire();
     desk.wait_for(&transfer, &["failed"]);
     strongroom.networks.tron().hold(false);

@@ -3,8 +3,11 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, amounts, text};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks, fee_paid},
+    reasons::mentions,
+};
 
 use super::start;
 
@@ -107,7 +110,7 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     strongroom.networks.ethereum.reorg(CONFIRMED_DEPTH);
     let undone = desk.wait_for(&transfer, &["broadcast"]);
     assert_eq!(undone["transaction"]["paid"], Value::Null);
-    desk.await_alert("a reorg has undone the transfer");
+    desk.await_alert("confirmation_reverted");
     has(&strongroom, &text(&sent, "txid"));
     let available = desk.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");
@@ -135,7 +138,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
 
     let transfer = desk.start_withdrawal(&payments[0]);
-    desk.await_alert("The account's next nonce is 2");
+    assert!(mentions(&desk.await_alert("foreign_transaction_confirmed"), "next nonce is 2"));
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
     let action = json!({ "cancel-on-chain": { "excluded_by": excluded_by } });
@@ -169,7 +172,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
     desk.await_attempt(&second, 1, "broadcast_at");
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    desk.await_alert("the max fee allows only");
+    desk.await_alert("plan_above_max_fee");
     desk.await_attempt(&second, 2, "broadcast_at");
 
     desk.cancel_stuck(&first);

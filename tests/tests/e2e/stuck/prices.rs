@@ -47,7 +47,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     // The approved fee isn't enough any more.
     strongroom.networks.starknet().set_price(PRICE);
     let transfer = pay_while_prices_rise(&strongroom, &payments[1].with_max_fee(CHEAP));
-    desk.await_alert("the max fee allows only");
+    desk.await_alert("plan_above_max_fee");
     desk.cancel_stuck(&transfer);
     desk.await_transfer(&transfer, |story| {
         let is_canceled = |attempt: &Value| {

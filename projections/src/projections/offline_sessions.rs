@@ -41,7 +41,7 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
         Column::ids("signed", "The transactions that it signed."),
         Column::json(
             "refused",
-            r#"[{"transaction":"019c2f6e-4a10-7d3b-9a52-6d1c3f0a7b42","reason":{"code":"custodians_declined"}}]"#,
+            r#"[{"transaction":"019c2f6e-4a10-7d3b-9a52-6d1c3f0a7b42","reason":{"code":"custodians_declined","params":{},"message":"…"}}]"#,
             "The transactions that the signer or its custodians refused to sign, and why.",
         )
         .with_reasons_at(&["reason"]),

@@ -259,6 +259,17 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     ledger.refused(refill(&ledger, 4, &|_| ()), ErrorCode::InternalTransfer);
 }
 
+/// Signers refuse a transfer whose hold isn't exactly what it needs.
+#[test]
+fn a_refill_stays_signable_after_its_max_fee_is_raised() {
+    let mut ledger = refilled();
+    approve(&mut ledger, 1);
+    stuck::propose_and_approve(&mut ledger, 1, stuck::raise(1, 2_000));
+    let holds = &ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds;
+    assert_eq!(holds[&transfer(1)], Amount::new(2_000), "only the fee is locked");
+    ledger.authorized(1, 1).unwrap();
+}
+
 /// On UTXO networks it can't, because a token moves together with the native asset in its UTXO.
 #[test]
 fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {

@@ -121,7 +121,7 @@ fn propose(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
 }
 
 /// Returns the subject of a proposal to raise transfer `n`'s max fee.
-fn raise(n: u8, max_fee: u128) -> Subject {
+pub(crate) fn raise(n: u8, max_fee: u128) -> Subject {
     RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(max_fee) }.into()
 }
 

@@ -46,15 +46,21 @@ impl ProposalAction for RaiseMaxFee {
     /// the amount.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
-        let intent = &state.request(id)?.intent;
-        let sums = Intent { max_fee: self.max_fee, ..intent.clone() }.to_reserve()?;
-        let events = state.decide_transfer(id, self.command(approved))?;
-        if intent.subtract_fee {
-            return Ok(events);
+        let request = state.request(id)?;
+        let mut raised = request.clone();
+        raised.intent.max_fee = self.max_fee;
+        let intent = &raised.intent;
+        // These differ for a refill, whose hold covers only the fee.
+        let (held, sums) = (raised.held()?, intent.to_reserve()?);
+        let mut events = state.decide_transfer(id, self.command(approved))?;
+        if held != request.held()? {
+            events = events.and(holds::raise(state, intent, &held)?);
         }
-        let events = events.and(holds::raise(state, intent, &sums)?);
         let wallet = state.active_wallet(intent.wallet)?;
-        if wallet.network.funds().has_utxos() || !wallet.funds.is_reserved(id) {
+        if intent.subtract_fee
+            || wallet.network.funds().has_utxos()
+            || !wallet.funds.is_reserved(id)
+        {
             return Ok(events);
         }
         let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer: id, sums });

@@ -101,7 +101,7 @@ impl Ceremonies {
         self.signers.failed(key, current_helpers, &current_helpers.iter().copied().collect());
         let helpers = self.signers.choose(key, &possible_helpers, current_helpers.len());
         let helpers = helpers.unwrap_or_else(|| current_helpers.clone());
-        let command = Command::RetryKeyChange { key, helpers, reason: reason.truncated_for_log() };
+        let command = Command::RetryKeyChange { key, helpers, reason };
         self.record(command, Actor::Worker).await
     }
 
@@ -114,7 +114,6 @@ impl Ceremonies {
         culprit: Option<SignerId>,
     ) -> Result<(), Stop> {
         tracing::error!(%key, %reason, ?culprit, "a change of shares failed");
-        let reason = reason.truncated_for_log();
         // Quarantines the key first, because nothing repeats that once the change has failed.
         if culprit.is_some() {
             let quarantined = Quarantined { reason: reason.clone(), culprit };

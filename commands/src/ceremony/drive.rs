@@ -70,11 +70,7 @@ impl Ceremonies {
 
     async fn fail(&self, key: KeyId, reason: Reason) -> Result<(), Stop> {
         tracing::error!(%key, %reason, "a key ceremony failed");
-        self.record(
-            Command::FailCeremony { key, reason: reason.truncated_for_log() },
-            Actor::Worker,
-        )
-        .await
+        self.record(Command::FailCeremony { key, reason }, Actor::Worker).await
     }
 
     /// Sends a request to a signer. Before that, waits until the signer has read the whole log and until

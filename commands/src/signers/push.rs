@@ -109,7 +109,7 @@ async fn record_loss(peer: &Peer, bus: &Bus, reason: Reason) {
     if !enrolled {
         return;
     }
-    let command = Command::LoseSigner { signer: peer.signer, reason: reason.truncated_for_log() };
+    let command = Command::LoseSigner { signer: peer.signer, reason };
     if let Err(error) = bus.record(command).await {
         tracing::warn!(signer = %peer.signer, %error, "can't record whether a signer is connected");
     }

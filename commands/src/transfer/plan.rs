@@ -281,11 +281,6 @@ impl Transfers {
         abstentions: Vec<Abstention>,
     ) -> Result<Next, StepError> {
         tracing::warn!(%transfer, %reason, "the transfer fails");
-        self.execute(Command::FailTransfer {
-            transfer,
-            reason: reason.truncated_for_log(),
-            abstentions,
-        })
-        .await
+        self.execute(Command::FailTransfer { transfer, reason, abstentions }).await
     }
 }

@@ -313,7 +313,7 @@ impl Transfers {
         refusal: Refusal,
     ) -> Result<bool, StepError> {
         let Refusal { code, reason } = refusal;
-        let refused = AttemptRefused { attempt, signer, code, reason: reason.truncated_for_log() };
+        let refused = AttemptRefused { attempt, signer, code, reason };
         let command = Command::RecordRefusal { transfer, refused };
         let request = Request::new(command, Actor::Signer(signer));
         Ok(!self.bus.execute(request).await?.events.is_empty())
@@ -328,7 +328,7 @@ impl Transfers {
         culprit: Option<SignerId>,
     ) -> Result<Next, StepError> {
         tracing::error!(transfer = %id, %key, %reason, ?culprit, "a key is quarantined");
-        let quarantined = Quarantined { reason: reason.truncated_for_log(), culprit };
+        let quarantined = Quarantined { reason, culprit };
         self.execute(Command::QuarantineKey { key, quarantined }).await
     }
 

@@ -165,18 +165,40 @@ impl Reason {
 
     /// Whether a command may carry this reason: at most 2 KiB, nested at most eight deep.
     pub fn fits_in_log(&self) -> bool {
-        self.depth() <= MAX_DEPTH
-            && serde_json::to_vec(self).is_ok_and(|json| json.len() <= MAX_BYTES)
+        self.fits(MAX_BYTES, MAX_DEPTH)
     }
 
-    /// Drops the parameters unless the reason [fits in the log](Self::fits_in_log), so that an
-    /// oversized response from a signer or node can't prevent a failure from being recorded.
+    /// Drops parameters until the reason [fits in the log](Self::fits_in_log), so that an oversized
+    /// response from a signer or node can't prevent a failure from being recorded.
     #[must_use]
     pub fn truncated_for_log(mut self) -> Self {
-        if !self.fits_in_log() {
+        self.truncate(MAX_BYTES, MAX_DEPTH);
+        self
+    }
+
+    fn fits(&self, max_bytes: usize, max_depth: usize) -> bool {
+        self.depth() <= max_depth
+            && serde_json::to_vec(self).is_ok_and(|json| json.len() <= max_bytes)
+    }
+
+    /// Truncates the causes first, each to an equal share. Otherwise a malicious signer's oversized
+    /// accusation would also erase those of the honest signers.
+    fn truncate(&mut self, max_bytes: usize, max_depth: usize) {
+        if self.fits(max_bytes, max_depth) {
+            return;
+        }
+        // A cause in a list is two levels down.
+        if let Some(cause_depth) = max_depth.checked_sub(2) {
+            let causes: Vec<_> =
+                self.0.params.values_mut().flat_map(ReasonParam::reasons_mut).collect();
+            let share = max_bytes.checked_div(causes.len().saturating_add(1)).unwrap_or_default();
+            for cause in causes {
+                cause.truncate(share, cause_depth);
+            }
+        }
+        if !self.fits(max_bytes, max_depth) {
             self.0.params.clear();
         }
-        self
     }
 
     fn depth(&self) -> usize {

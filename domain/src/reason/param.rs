@@ -62,6 +62,17 @@ pub enum ReasonParam {
 }
 
 impl ReasonParam {
+    /// Returns the reasons that this parameter is or lists.
+    pub(super) fn reasons_mut(&mut self) -> Vec<&mut Reason> {
+        if let Self::Reason(reason) = self {
+            vec![reason]
+        } else if let Self::List(items) = self {
+            items.iter_mut().flat_map(Self::reasons_mut).collect()
+        } else {
+            Vec::new()
+        }
+    }
+
     pub(super) fn depth(&self) -> usize {
         if let Self::Reason(reason) = self {
             reason.depth()

@@ -107,6 +107,13 @@ fn an_oversized_or_deeply_nested_reason_is_truncated_to_its_code() {
 }
 
 #[test]
+fn an_oversized_cause_does_not_displace_the_others() {
+    let hostile = wrapped(value("x".repeat(MAX_BYTES - 200)));
+    let logged = value(vec![hostile, daily_limit()]).truncated_for_log();
+    assert_eq!(logged.to_string(), "denied: value; 6.52 LTC in 24 hours");
+}
+
+#[test]
 fn the_catalog_follows_its_conventions() {
     let mut codes = BTreeSet::new();
     for ReasonTemplate { code, params, summary, next_step } in reasons::templates() {

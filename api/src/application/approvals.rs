@@ -80,7 +80,7 @@ fn for_compliance_officers() -> Vec<Operation> {
             .says(
                 "Records a vote that a compliance officer has signed at the compliance server.",
                 "Only the compliance server can send it, and only about clearing or holding a \
-                 withdrawal. It can't sign for an officer.",
+                 deposit. It can't sign for an officer.",
             )
             .roles(&[Role::Compliance]),
         post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use strongroom_commands::{PortError, checkpoints::CheckpointSigner, signers::HeadSigner};
 use strongroom_domain::{
-    Bytes, LogId, State,
+    Bytes, LogId, Refusal, State,
     governance::{ActiveGovernance, TlsPublicKey},
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
@@ -31,8 +31,7 @@ const ML_DSA_KEY_CONTEXT: &str = "strongroom/log-key-ml-dsa-44/v1";
 const TLS_KEY: &str = "server-key.sealed";
 const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
 const IDENTITY: &str = "server.json";
-const KEYS_MISSING: &str = "this server lacks the log's keys that the governance configuration names: copy them from the \
-    data directory in which they were created, and start it again (docs/operate/new-keys.md)";
+
 /// A backup has the files with these extensions or names. So it has no cache, and no passphrase
 /// that an operator put here.
 const BACKED_UP_ENDINGS: [&str; 6] = ["seal", "sealed", "json", "pin", "checkpoint", "earlier"];
@@ -252,6 +251,23 @@ pub struct OpenLogKeys {
     cached_keys: Mutex<Option<Arc<LogKeys>>>,
 }
 
+/// Why the log's signing keys can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum LogKeyError {
+    #[error(
+        "this server doesn't have the log keys that the governance configuration names: copy them \
+         from the data directory in which they were created, and restart the server \
+         (docs/operate/new-keys.md)"
+    )]
+    Missing,
+    /// The log is not initialized, or names invalid keys.
+    #[error(transparent)]
+    Governance(#[from] Refusal),
+    /// A bug, because HMAC accepts keys of any length.
+    #[error("the log key can't be used as an HMAC key")]
+    Hmac,
+}
+
 impl OpenLogKeys {
     pub const fn new(ed25519: Secret, ml_dsa_44: Secret) -> Self {
         Self { ed25519, ml_dsa_44, cached_keys: Mutex::new(None) }
@@ -264,9 +280,9 @@ impl OpenLogKeys {
         log: LogId,
         log_key: &Bytes,
         epoch: u32,
-    ) -> Result<[u8; 32], String> {
+    ) -> Result<[u8; 32], LogKeyError> {
         let mac = Hmac::<Sha256>::new_from_slice(self.ed25519_seed(log_key.as_slice())?);
-        let mac = mac.map_err(|error| error.to_string())?;
+        let mac = mac.map_err(|_invalid_length| LogKeyError::Hmac)?;
         let mac = mac.chain_update("strongroom/epoch-secret/v1\0").chain_update(log.0.as_bytes());
         Ok(mac.chain_update(epoch.to_be_bytes()).finalize().into_bytes().into())
     }
@@ -277,19 +293,19 @@ impl OpenLogKeys {
     }
 
     /// Fails unless these keys include those that the governance configuration names.
-    pub(crate) fn check(&self, state: &State) -> Result<(), String> {
+    pub(crate) fn check(&self, state: &State) -> Result<(), LogKeyError> {
         let log = state.governance.in_force().and_then(ActiveGovernance::log_verifier);
-        self.keys(&log.map_err(|refusal| refusal.reason)?).map(drop)
+        self.keys(&log?).map(drop)
     }
 
-    fn ed25519_seed(&self, public_key: &[u8]) -> Result<&[u8; SEED_BYTES], String> {
+    fn ed25519_seed(&self, public_key: &[u8]) -> Result<&[u8; SEED_BYTES], LogKeyError> {
         let seed = seeds(&self.ed25519).iter().find(|seed| {
             SigningKey::from_bytes(seed).verifying_key().as_bytes().as_slice() == public_key
         });
-        seed.ok_or_else(|| KEYS_MISSING.to_owned())
+        seed.ok_or(LogKeyError::Missing)
     }
 
-    fn keys(&self, log: &LogVerifier) -> Result<Arc<LogKeys>, String> {
+    fn keys(&self, log: &LogVerifier) -> Result<Arc<LogKeys>, LogKeyError> {
         let mut cached_keys = self.cached_keys.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(keys) = cached_keys.as_ref().filter(|keys| keys.verifier() == *log) {
             return Ok(Arc::clone(keys));
@@ -301,7 +317,7 @@ impl OpenLogKeys {
             .iter()
             .filter_map(|ml_dsa_44| LogKeys::from_seeds(log.origin(), ed25519, ml_dsa_44).ok())
             .find(|keys| keys.verifier() == *log);
-        let keys = Arc::new(keys.ok_or(KEYS_MISSING)?);
+        let keys = Arc::new(keys.ok_or(LogKeyError::Missing)?);
         *cached_keys = Some(Arc::clone(&keys));
         Ok(keys)
     }

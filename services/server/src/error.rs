@@ -10,12 +10,14 @@ use strongroom_secrets::SecretFileError;
 use strongroom_service::state::StateError;
 use strongroom_webhooks::{EndpointError, OutboxError};
 
-use crate::data_directory::DataError;
+use crate::data_directory::{DataError, LogKeyError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     #[error(transparent)]
     Data(#[from] DataError),
+    #[error(transparent)]
+    LogKey(#[from] LogKeyError),
     #[error(transparent)]
     Secret(#[from] SecretFileError),
     #[error("can't open the log: {0}")]

@@ -26,14 +26,27 @@ pub(super) fn url(section: &str, text: &str) -> Result<Url, ServeError> {
         .ok_or_else(|| ServeError::Setting(format!("{section}: the url must {rule}")))
 }
 
+/// Why a request returned no usable response.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HttpError {
+    #[error(transparent)]
+    Request(reqwest::Error),
+    #[error("the response exceeds {max_bytes} bytes")]
+    TooLarge { max_bytes: usize },
+    #[error("the response is not valid UTF-8")]
+    NotUtf8,
+}
+
 /// Leaves out the URL, because it may contain a secret.
-pub(super) fn error_text(error: reqwest::Error) -> String {
-    error.without_url().to_string()
+impl From<reqwest::Error> for HttpError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Request(error.without_url())
+    }
 }
 
 /// Refuses a longer response, so that a broken service can't fill the memory.
-pub(super) async fn read_text(response: Response, max_bytes: usize) -> Result<String, String> {
-    let bytes = strongroom_http::read_body(response, max_bytes).await.map_err(error_text)?;
-    let bytes = bytes.ok_or_else(|| format!("the response has more than {max_bytes} bytes"))?;
-    String::from_utf8(bytes).map_err(|_binary| "the response is not a text".to_owned())
+pub(super) async fn read_text(response: Response, max_bytes: usize) -> Result<String, HttpError> {
+    let bytes = strongroom_http::read_body(response, max_bytes).await?;
+    let bytes = bytes.ok_or(HttpError::TooLarge { max_bytes })?;
+    String::from_utf8(bytes).map_err(|_binary| HttpError::NotUtf8)
 }

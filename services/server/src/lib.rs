@@ -159,7 +159,7 @@ impl Server {
         if bus.read(|state| state.governance.in_force().is_err()) {
             return Err(ServeError::NoGovernance);
         }
-        bus.read(|state| keys.check(state)).map_err(ServeError::Setting)?;
+        bus.read(|state| keys.check(state))?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
         let tasks = follow_log(projections.clone(), &bus);

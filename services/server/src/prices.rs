@@ -11,7 +11,10 @@ use strongroom_commands::{
 use strongroom_domain::price::Quoted;
 use strongroom_store::BoxFuture;
 
-use crate::{ServeError, http_client};
+use crate::{
+    ServeError,
+    http_client::{self, HttpError},
+};
 
 /// More is refused, so that a broken price source can't fill the memory.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
@@ -27,7 +30,7 @@ impl QuoteSource for QuoteUrl {
         Box::pin(async {
             let response = self.http.get(self.url.clone()).send().await;
             let response =
-                response.and_then(Response::error_for_status).map_err(http_client::error_text)?;
+                response.and_then(Response::error_for_status).map_err(HttpError::from)?;
             Ok(quotes(&http_client::read_text(response, MAX_RESPONSE_BYTES).await?)?)
         })
     }

@@ -4,19 +4,22 @@
 use std::{
     fs::{self, File},
     io::{self, BufReader, BufWriter},
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
 use strongroom_api::config::Config;
+use strongroom_chains::InvalidEntry;
 use strongroom_commands::{
     Bus,
     checkpoints::CheckpointCache,
     signers::{SignerClaim, SignerCopies},
 };
-use strongroom_domain::{SignerId, audit::VerifiedState, governance::ActiveGovernance};
-use strongroom_eventlog::export::{ExportReader, ExportWriter};
+use strongroom_domain::{
+    Reason, Refusal, SignerId, audit::VerifiedState, governance::ActiveGovernance,
+};
+use strongroom_eventlog::export::{ExportError, ExportReader, ExportWriter};
 use strongroom_service::clock;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
@@ -54,13 +57,32 @@ pub enum LostEntriesError {
     )]
     NoResponse,
     #[error("signer {signer} has entries that this log lacks, but they can't be used: {reason}")]
-    Undelivered { signer: SignerId, reason: String },
+    Undelivered { signer: SignerId, reason: Box<DownloadError> },
     #[error("can't keep a signer's entries in the data directory: {0}")]
     Download(#[from] io::Error),
     #[error("can't read the log: {0}")]
     Read(#[from] ReadError),
     #[error(transparent)]
     Copy(#[from] CopyError),
+}
+
+/// Why the entries that a signer has could not be downloaded or verified.
+#[derive(Debug, thiserror::Error)]
+pub enum DownloadError {
+    #[error("{path}: {error}")]
+    File { path: PathBuf, error: io::Error },
+    #[error(transparent)]
+    Signer(Reason),
+    #[error(transparent)]
+    Export(#[from] ExportError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    InvalidEntry(#[from] Box<InvalidEntry>),
+    #[error(transparent)]
+    Governance(#[from] Refusal),
+    #[error("the last entry is not signed by this server's log key")]
+    UnsignedHead,
 }
 
 /// Whether the log key that the governance configuration names has signed the claim.
@@ -149,7 +171,7 @@ async fn recover_through(
     let claims = tokio::time::timeout(RESPONSE_TIMEOUT, copies.claims()).await;
     let log = bus.log();
     // The claims that are proven, but whose entries didn't come.
-    let mut undelivered: Vec<(SignerClaim, String)> = Vec::new();
+    let mut undelivered: Vec<(SignerClaim, DownloadError)> = Vec::new();
     for claim in claims.map_err(|_late| LostEntriesError::NoResponse)? {
         // Under a later name the log may have a key that only the missing entries tell.
         let may_be_true = is_proven(bus, &claim) || claim.signed.name_number > name_number;
@@ -159,7 +181,7 @@ async fn recover_through(
         let governance = match download(path, bus, copies, &claim).await {
             Ok(governance) => governance,
             Err(reason) => {
-                tracing::warn!(signer = %claim.signer, reason, "a signer's entries can't be used");
+                tracing::warn!(signer = %claim.signer, %reason, "a signer's entries can't be used");
                 if is_proven(bus, &claim) {
                     undelivered.push((claim, reason));
                 }
@@ -175,7 +197,7 @@ async fn recover_through(
         break;
     }
     undelivered.into_iter().next().map_or(Ok(()), |(claim, reason)| {
-        Err(LostEntriesError::Undelivered { signer: claim.signer, reason })
+        Err(LostEntriesError::Undelivered { signer: claim.signer, reason: Box::new(reason) })
     })
 }
 
@@ -186,38 +208,39 @@ async fn download(
     bus: &Bus,
     copies: &SignerCopies,
     claim: &SignerClaim,
-) -> Result<ActiveGovernance, String> {
-    let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
+) -> Result<ActiveGovernance, DownloadError> {
+    let file =
+        File::create(path).map_err(|error| DownloadError::File { path: path.to_owned(), error })?;
     let mut writer = ExportWriter::new(BufWriter::new(file));
     let log = bus.log();
-    copies.download(claim, log.head(), &mut writer).await?;
-    writer.finish().map_err(|error| error.to_string())?;
+    copies.download(claim, log.head(), &mut writer).await.map_err(DownloadError::Signer)?;
+    writer.finish()?;
     // The rules accept new log keys only with a quorum's approval, so a signer can't name a key of its own. The same key
     // may also have been replaced by these entries, and then it proves nothing any more.
     let audited = audit(log.as_ref(), path).await?;
-    let governance = audited.state().governance.in_force().map_err(|refusal| refusal.reason)?;
+    let governance = audited.state().governance.in_force()?;
     // Later names are tried first. With an invented one, an attacker of replaced keys would come before the honest signers.
     if claim.signed.name_number == governance.rollbacks && claim.signed.is_valid_under(governance) {
         return Ok(governance.clone());
     }
-    Err("the server has not signed the last of them".to_owned())
+    Err(DownloadError::UnsignedHead)
 }
 
 /// Applies the rules to the log, and then to the entries in the file.
-async fn audit(log: &dyn AppendLog, path: &Path) -> Result<VerifiedState, String> {
+async fn audit(log: &dyn AppendLog, path: &Path) -> Result<VerifiedState, DownloadError> {
     let mut verifier = strongroom_chains::LogVerifier::default();
-    let mut apply = |entry: &[u8], payload: &[u8]| {
-        verifier.extend(entry, payload).map(drop).map_err(|error| error.to_string())
-    };
+    let mut apply =
+        |entry: &[u8], payload: &[u8]| verifier.extend(entry, payload).map(drop).map_err(Box::new);
     let mut next = Some(Position::FIRST);
     while let Some(position) = next {
-        let page = log.read_from(position, PAGE_LIMIT).await.map_err(|error| error.to_string())?;
+        let page = log.read_from(position, PAGE_LIMIT).await?;
         page.iter().try_for_each(|record| apply(&record.bytes, &record.payload))?;
         next = page.last().and_then(|record| record.entry.position.next());
     }
-    let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let file =
+        File::open(path).map_err(|error| DownloadError::File { path: path.to_owned(), error })?;
     for pair in ExportReader::new(BufReader::new(file)) {
-        let pair = pair.map_err(|error| error.to_string())?;
+        let pair = pair?;
         apply(&pair.entry, &pair.payload)?;
     }
     Ok(verifier.finish())

@@ -27,7 +27,11 @@ use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS
 use strongroom_store::{PAGE_LIMIT, Position};
 use tokio::time::Instant;
 
-use crate::{ServeError, http_client, reasons};
+use crate::{
+    ServeError,
+    http_client::{self, HttpError},
+    reasons,
+};
 
 /// The time limit for the projections to contain a transfer's end.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -179,7 +183,7 @@ impl Traces {
         let resource = json!({ "attributes": [attribute("service.name", "strongroom")] });
         let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": spans }] }] });
         let response = self.http.post(self.url.clone()).json(&body).send().await;
-        let response = response.map_err(http_client::error_text).map_err(StepError::unavailable)?;
+        let response = response.map_err(HttpError::from).map_err(StepError::unavailable)?;
         match response.status() {
             status if status.is_success() => Ok(()),
             // The receiver would refuse the same traces again, and all later ones would wait for ever.

@@ -10,7 +10,10 @@ use strongroom_api::config::WitnessConfig;
 use strongroom_commands::checkpoints::{CosignOutcome, Submission, Witness};
 use strongroom_store::BoxFuture;
 
-use crate::{ServeError, http_client};
+use crate::{
+    ServeError,
+    http_client::{self, HttpError},
+};
 
 /// A response has a few signature lines.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024;
@@ -36,9 +39,8 @@ impl HttpWitness {
     }
 
     /// Fails if the witness doesn't respond.
-    async fn ask(&self, submission: &Submission) -> Result<CosignOutcome, String> {
-        let sent = self.client.post(self.url.clone()).body(body(submission)).send().await;
-        let response = sent.map_err(http_client::error_text)?;
+    async fn ask(&self, submission: &Submission) -> Result<CosignOutcome, HttpError> {
+        let response = self.client.post(self.url.clone()).body(body(submission)).send().await?;
         let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE).cloned();
         let text = http_client::read_text(response, MAX_RESPONSE_BYTES).await?;
@@ -95,7 +97,11 @@ impl Witness for HttpWitness {
     }
 
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
-        Box::pin(async { self.ask(submission).await.unwrap_or_else(CosignOutcome::Unavailable) })
+        Box::pin(async {
+            self.ask(submission)
+                .await
+                .unwrap_or_else(|error| CosignOutcome::Unavailable(error.to_string()))
+        })
     }
 }
 

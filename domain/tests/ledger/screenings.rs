@@ -426,7 +426,7 @@ fn manual_screening_needs_two_approvers_other_than_the_initiator() {
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     ledger.approve(proposal_id(1), &[CAT]);
     ledger.execute(clear(1)).unwrap();
-    // A screening service that recovers can't reset a manual clearance to waiting, but it can still
+    // A screening service that recovers can't reset a manual decision to waiting, but it can still
     // refuse.
     ledger.wait(1);
     let waiting =

@@ -10,42 +10,22 @@ use std::{fmt, str::FromStr};
 
 /// The rejection of a command or signer request because it violates a business rule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
-#[serde(from = "WireRefusal", into = "WireRefusal")]
+#[serde(deny_unknown_fields)]
 #[error("{code}: {reason}")]
 pub struct Refusal {
     /// The class of the refusal, which callers branch on.
     pub code: ErrorCode,
     /// The check that failed, with the values that it saw. Never contains a secret.
+    ///
+    /// It is serialized with its diagnostic, so events store the [`Reason`] instead of a refusal.
+    #[serde(with = "crate::reason::wire")]
     pub reason: Reason,
 }
 
 impl Refusal {
     /// Creates a refusal from its class and its specific reason.
-    pub fn new(code: ErrorCode, reason: impl Into<Reason>) -> Self {
-        Self { code, reason: reason.into() }
-    }
-}
-
-/// A [`Refusal`] in a signer's response. It includes the diagnostic, so events must store the
-/// [`Reason`] instead.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WireRefusal {
-    code: ErrorCode,
-    reason: Reason,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    diagnostic: Option<String>,
-}
-
-impl From<Refusal> for WireRefusal {
-    fn from(Refusal { code, reason }: Refusal) -> Self {
-        Self { code, diagnostic: reason.diagnostic().map(str::to_owned), reason }
-    }
-}
-
-impl From<WireRefusal> for Refusal {
-    fn from(WireRefusal { code, reason, diagnostic }: WireRefusal) -> Self {
-        Self { code, reason: diagnostic.into_iter().fold(reason, Reason::with_diagnostic) }
+    pub fn new(code: ErrorCode, reason: Reason) -> Self {
+        Self { code, reason }
     }
 }
 
@@ -325,7 +305,7 @@ error_codes! {
 
 impl ErrorCode {
     /// Returns `Err` with a refusal that has this code.
-    pub(crate) fn refuse<T>(self, reason: impl Into<Reason>) -> Result<T, Refusal> {
+    pub(crate) fn refuse<T>(self, reason: Reason) -> Result<T, Refusal> {
         Err(Refusal::new(self, reason))
     }
 }

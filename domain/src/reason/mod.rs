@@ -260,33 +260,3 @@ macro_rules! define_reasons {
             &[$($crate::define_reasons!(@template $code($($param)*) $summary $($next)?)),*];
     };
 }
-
-// Transitional: keeps callers compiling until each has a code.
-const UNCONVERTED: ReasonTemplate =
-    ReasonTemplate { code: "unconverted", params: &["text"], summary: "{text}", next_step: None };
-
-impl From<String> for Reason {
-    fn from(text: String) -> Self {
-        Self::from_template(&UNCONVERTED, vec![ReasonParam::Text(text)])
-    }
-}
-
-impl From<&str> for Reason {
-    fn from(text: &str) -> Self {
-        text.to_owned().into()
-    }
-}
-
-impl From<Reason> for String {
-    fn from(reason: Reason) -> Self {
-        reason.to_string()
-    }
-}
-
-impl std::ops::Deref for Reason {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        if let Some(ReasonParam::Text(text)) = self.param("text") { text } else { self.code() }
-    }
-}

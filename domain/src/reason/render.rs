@@ -53,12 +53,6 @@ impl<'a> ReasonRenderer<'a> {
 
     /// Returns the [summary](Self::summary), followed by the [next step](Self::next_step).
     pub fn message(&self, reason: &Reason) -> String {
-        // Transitional.
-        if let ("unconverted", Some(ReasonParam::Text(text))) =
-            (reason.code(), reason.param("text"))
-        {
-            return text.clone();
-        }
         let summary = self.summary(reason);
         match self.next_step(reason) {
             Some(next_step) => format!("{summary}. {next_step}"),

@@ -104,7 +104,7 @@ impl Append {
         now: Timestamp,
     ) -> Result<(Command, Vec<(Stream, Event)>), Refusal> {
         let Some(command) = self.command(state, now) else {
-            return Err(Refusal::new(ErrorCode::TransferState, "there is nothing to say"));
+            return Err(Refusal::new(ErrorCode::TransferState, any_failure()));
         };
         let events = match self {
             Self::SayApproved { transfer } => say_approved(transfer),

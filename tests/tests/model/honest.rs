@@ -284,9 +284,12 @@ impl Honest {
         let allows = |ground: &&Ground| ground.allows(moment.tick, participant.is_in_time(ground));
         let Some(ground) = ground.filter(allows) else {
             let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));
-            return Err(refused(
-                refusal.unwrap_or_else(|| Refusal::new(ErrorCode::SignerExpired, "it is over")),
-            ));
+            return Err(refused(refusal.unwrap_or_else(|| {
+                Refusal::new(
+                    ErrorCode::SignerExpired,
+                    strongroom_domain_testkit::names::any_failure(),
+                )
+            })));
         };
         if !participant.signs(signer, ground, moment.tick, self.flaw) {
             let reason = reasons::signer_has_abstained();

@@ -15,10 +15,10 @@ pub enum Failure {
     /// Refused: a rule forbids it.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The log contains the transfer: with the policy's refusal, or because it has used the reference before.
+    /// The log contains the transfer: with the policy's refusal, or because it has used the external ID before.
     #[error("{refusal}")]
     RefusedAndRecorded { refusal: Refusal, transfer: TransferId },
-    /// The proposal has used the book transfer's reference before.
+    /// The proposal has used the book transfer's external ID before.
     #[error("{refusal}")]
     AlreadyProposed { refusal: Refusal, proposal: ProposalId },
     /// The text isn't an address of the network.

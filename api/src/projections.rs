@@ -70,7 +70,7 @@ impl Endpoint {
 static SEARCH: Column = Column::text(
     "q",
     "Example",
-    "Returns only rows that this text fits, in upper or lower case: any part of a name or of a reference, an id or its \
+    "Returns only rows that this text fits, in upper or lower case: any part of a name or of an external ID, an id or its \
      last 8 characters, or an address. One or two characters find only the beginning of a name.",
 );
 

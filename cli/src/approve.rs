@@ -34,7 +34,7 @@ pub struct Approve {
     /// stopped.
     #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "reject", "yes"])]
     pub follow: bool,
-    /// The URL under which your accounting system returns each order by its reference: https://…, or http://… on this
+    /// The URL under which your accounting system returns each order by its external ID: https://…, or http://… on this
     /// host.
     #[arg(long, requires = "follow")]
     pub ask: Option<String>,
@@ -106,7 +106,7 @@ impl CheckedApprovalMessage {
         self.proposal
     }
 
-    /// The entry that opened the proposal, as the text's last line names it. No label or reference can be in that line.
+    /// The entry that opened the proposal, as the text's last line names it. No label or external ID can be in that line.
     pub fn opened_at(&self) -> Result<Head> {
         let last_line = self.text.lines().next_back().unwrap_or_default();
         let entry = last_line.strip_prefix("Opened at:    entry ");

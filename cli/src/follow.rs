@@ -189,8 +189,8 @@ impl AutoApprover {
         let approval = CheckedApprovalMessage::read(&self.server, proposal, Vote::Approve).await?;
         let opened_at = approval.opened_at()?;
         let subject = self.subject(approval.proposal(), opened_at).await?;
-        let reference = reference_of(&subject).context("it has no reference, so no order")?;
-        let order = self.accounting.order(reference).await;
+        let external_id = external_id_of(&subject).context("it has no external ID, so no order")?;
+        let order = self.accounting.order(external_id).await;
         let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
         let difference = first_difference(&subject, &order).map_err(|error| {
             anyhow!("the accounting system's response is not an order: {error}")
@@ -203,7 +203,7 @@ impl AutoApprover {
             }
             return approval.send_signed(&self.server, &self.key).await.map(drop);
         };
-        tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
+        tracing::error!(%proposal, %external_id, field, "the proposal differs from its order");
         // This is a second text, so the server could make it name another entry than the one that was compared.
         let refusal = CheckedApprovalMessage::read(&self.server, proposal, Vote::Reject).await?;
         ensure!(
@@ -305,27 +305,30 @@ impl AccountingSystem {
 
     /// Returns the body with which the accounting system has requested a withdrawal or a book transfer. Errors don't contain the
     /// URL, because it may be secret.
-    async fn order(&self, reference: &Label) -> Result<Vec<u8>> {
+    async fn order(&self, external_id: &Label) -> Result<Vec<u8>> {
         let mut url = self.url.clone();
-        // The server chooses the reference. `push` percent-encodes it, so it can't lead to another path.
+        // The server chooses the external ID. `push` percent-encodes it, so it can't lead to another path.
         url.path_segments_mut()
             .map_err(|()| anyhow!("its URL has no path"))?
             .pop_if_empty()
-            .push(&reference.to_string());
+            .push(&external_id.to_string());
         let response = self.client.get(url).send().await.map_err(reqwest::Error::without_url)?;
         let status = response.status();
-        ensure!(status == reqwest::StatusCode::OK, "it responds with {status} for \"{reference}\"");
+        ensure!(
+            status == reqwest::StatusCode::OK,
+            "it responds with {status} for \"{external_id}\""
+        );
         let order = read_body(response, MAX_ORDER_BYTES).await?;
         order.ok_or_else(|| anyhow!("it sends more than {MAX_ORDER_BYTES} bytes"))
     }
 }
 
-fn reference_of(subject: &Subject) -> Option<&Label> {
+fn external_id_of(subject: &Subject) -> Option<&Label> {
     if let Subject::BookTransfer(book_transfer) = subject {
-        return Some(&book_transfer.reference);
+        return Some(&book_transfer.external_id);
     }
     let Subject::Transfer(transfer) = subject else { return None };
-    transfer.intent.reference.as_ref()
+    transfer.intent.external_id.as_ref()
 }
 
 /// Names the first field of the order that the proposal doesn't agree with.
@@ -338,12 +341,12 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
     }
     let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
     let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
-    let Subject::BookTransfer(BookTransfer { reference, ordered, from, to }) = ordered_subject
+    let Subject::BookTransfer(BookTransfer { external_id, ordered, from, to }) = ordered_subject
     else {
         return Ok(Some("subject"));
     };
     Ok(first_unequal(&[
-        ("reference", reference == book_transfer.reference),
+        ("external_id", external_id == book_transfer.external_id),
         ("ordered", ordered == book_transfer.ordered),
         ("from", from == book_transfer.from),
         ("to", to == book_transfer.to),
@@ -352,7 +355,7 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
 
 fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
     let RequestTransaction {
-        reference,
+        external_id,
         ordered,
         account,
         wallet,
@@ -368,7 +371,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
     // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
     let Intent {
         transfer,
-        reference: proposed_reference,
+        external_id: proposed_external_id,
         account: proposed_account,
         wallet: proposed_wallet,
         network,
@@ -383,16 +386,16 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
         max_fee: proposed_max_fee,
     } = intent;
     // The log takes each id once, so the server can't have an order paid again under another day.
-    let ordered_id = reference
+    let ordered_id = external_id
         .as_ref()
         .zip(*ordered)
-        .map(|(reference, day)| TransferId::ordered(*account, reference, day));
+        .map(|(external_id, day)| TransferId::ordered(*account, external_id, day));
     // All invoices of a node have the same address. They differ in their payment hash, which is in the request.
     let is_payee = payable(*network, destination).is_ok_and(|Payable { to, asks }| {
         to == *proposed_address && asks.map(|(invoice, _)| invoice) == *proposed_invoice
     });
     first_unequal(&[
-        ("reference", reference == proposed_reference),
+        ("external_id", external_id == proposed_external_id),
         ("account", account == proposed_account),
         ("ordered", ordered_id == Some(*transfer)),
         ("wallet", wallet == proposed_wallet),
@@ -445,7 +448,7 @@ mod tests {
     /// An order of 3 wei, with one field added or replaced.
     fn order_with(field: &str, value: Value) -> RequestTransaction {
         let mut order = json!({
-            "reference": "payout-1", "ordered": "2026-12-21", "account": ID, "wallet": ID,
+            "external_id": "payout-1", "ordered": "2026-12-21", "account": ID, "wallet": ID,
             "asset": "ethereum/eth", "amount": "3", "destination": ADDRESS,
         });
         order[field] = value;
@@ -455,10 +458,10 @@ mod tests {
     /// The intent that an honest server makes of an order.
     fn honest(order: &RequestTransaction, network: Network) -> Intent {
         let payee = payable(network, &order.destination).unwrap();
-        let reference = order.reference.clone().unwrap();
+        let external_id = order.external_id.clone().unwrap();
         Intent {
-            transfer: TransferId::ordered(order.account, &reference, order.ordered.unwrap()),
-            reference: Some(reference),
+            transfer: TransferId::ordered(order.account, &external_id, order.ordered.unwrap()),
+            external_id: Some(external_id),
             account: order.account,
             wallet: order.wallet,
             network,
@@ -479,8 +482,8 @@ mod tests {
         let order = order_with("expires_in_s", json!(60));
         let intent = honest(&order, order.asset.network());
         for (field, same, other) in [
-            ("reference", json!("payout-1"), json!("Payout-1")),
-            ("reference", json!("payout-1"), Value::Null),
+            ("external_id", json!("payout-1"), json!("Payout-1")),
+            ("external_id", json!("payout-1"), Value::Null),
             ("ordered", json!("2026-12-21"), json!("2026-12-20")),
             ("ordered", json!("2026-12-21"), Value::Null),
             ("account", json!(ID), json!(OTHER_ID)),
@@ -555,14 +558,14 @@ mod tests {
     #[test]
     fn each_field_of_a_book_transfer_is_compared() {
         let order = json!({ "subject": { "book-transfer": {
-            "reference": "trades", "ordered": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
+            "external_id": "trades", "ordered": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
         }}});
         let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
         let difference =
             |order: &Value| first_difference(&subject, order.to_string().as_bytes()).unwrap();
         assert_eq!(difference(&order), None);
         for (field, other) in [
-            ("reference", json!("fees")),
+            ("external_id", json!("fees")),
             ("ordered", json!("2026-12-20")),
             ("from", json!({ ID: "6" })),
             ("to", json!({ ID: "5" })),

@@ -521,7 +521,7 @@ fn own_intent(
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: limits.account,
         max_fee: limits.max_fee,
     }

@@ -184,7 +184,7 @@ pub(super) fn title(proposal: &Row) -> String {
         };
     }
     match proposal.text("kind") {
-        "book-transfer" => format!("Book transfer {}", proposal.text("reference")),
+        "book-transfer" => format!("Book transfer {}", proposal.text("external_id")),
         "unfreeze" => match proposal.get("subject").pointer("/unfreeze/freezes") {
             Some(serde_json::Value::Array(ids)) if ids.len() > 1 => {
                 format!("Lift {} freezes", ids.len())

@@ -82,7 +82,7 @@ struct PostingLine {
     title: String,
     /// The page of the withdrawal or deposit.
     path: Option<String>,
-    reference: String,
+    external_id: String,
     amount: String,
     /// Only a posting's last line has the balance, and what the client owes.
     balance: String,
@@ -194,7 +194,7 @@ fn posting_lines(
                 (_, purpose) => words(purpose),
             },
             path: path.clone(),
-            reference: posting.text("reference").to_owned(),
+            external_id: posting.text("external_id").to_owned(),
             amount: format!("{sign}{}", all_decimals(amount, decimals)),
             balance: String::new(),
             overdraft: None,

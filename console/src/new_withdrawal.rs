@@ -47,7 +47,7 @@ struct FormValues {
     function: String,
     amount: String,
     max_fee: String,
-    reference: String,
+    external_id: String,
     /// The idempotency key. It is in the URL, so going back and sending again does nothing twice.
     key: String,
     /// The values of the function, each as `value-NAME`.
@@ -344,11 +344,11 @@ async fn check_form(
     }
     let complete = amount.zip(typed.or(listed)).filter(|_| mistakes.first().is_none());
     let Some((amount, destination)) = complete else { return Ok(None) };
-    let reference = Some(form.reference.trim()).filter(|text| !text.is_empty());
+    let external_id = Some(form.external_id.trim()).filter(|text| !text.is_empty());
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "max_fee": max_fee, "reference": reference, "call": call,
-        "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
+        "destination": destination, "max_fee": max_fee, "external_id": external_id, "call": call,
+        "ordered": external_id.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is a response for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {

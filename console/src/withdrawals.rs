@@ -44,7 +44,7 @@ const STATES: &[(&str, &str)] = &[
 ];
 
 const FILTERS: &[ListFilter] = &[
-    ListFilter::Search("Client, reference, address or ID"),
+    ListFilter::Search("Client, external ID, address or ID"),
     ListFilter::Choice("state", STATES),
     ListFilter::Asset,
     ListFilter::Period,

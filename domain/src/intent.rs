@@ -19,7 +19,7 @@ pub struct Intent {
     /// The external ID: the order's number in the institution's accounting system, or a note. If
     /// present, the transfer's ID is derived from it ([`TransferId::ordered`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reference: Option<Label>,
+    pub external_id: Option<Label>,
     /// The ledger account that is debited for the amount.
     pub account: AccountId,
     /// The wallet that pays on chain.

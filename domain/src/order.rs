@@ -1,7 +1,7 @@
-//! Idempotency for *orders*: withdrawals and book transfers that carry a `reference`, the external
-//! ID from the institution's accounting system.
+//! Idempotency for *orders*: withdrawals and book transfers that carry an external ID
+//! from the institution's accounting system.
 //!
-//! The ID of an order's transfer or proposal is derived from its reference and its order date.
+//! The ID of an order's transfer or proposal is derived from its external ID and its order date.
 //! Every reader of the log refuses an ID that was already used, so an order takes effect at most
 //! once, however often the server submits it. [`crate::decide`] runs these checks first.
 
@@ -70,10 +70,10 @@ impl TransferId {
     /// Derives the ID of the transfer that pays an order placed on the date `ordered`.
     ///
     /// The ID also depends on the account, so that a caller acting for one client can't use up
-    /// another client's references.
+    /// another client's external IDs.
     #[must_use]
-    pub fn ordered(account: AccountId, reference: &Label, ordered: Date) -> Self {
-        let parts = [&*account.to_string(), &reference.to_string(), &ordered.to_string()];
+    pub fn ordered(account: AccountId, external_id: &Label, ordered: Date) -> Self {
+        let parts = [&*account.to_string(), &external_id.to_string(), &ordered.to_string()];
         Self(dated("strongroom/payout/v1", &parts, ordered.start()))
     }
 }
@@ -81,17 +81,17 @@ impl TransferId {
 impl ProposalId {
     /// Derives the ID of the proposal for a book transfer order placed on the date `ordered`.
     #[must_use]
-    pub fn ordered(reference: &Label, ordered: Date) -> Self {
-        let parts = [&*reference.to_string(), &ordered.to_string()];
+    pub fn ordered(external_id: &Label, ordered: Date) -> Self {
+        let parts = [&*external_id.to_string(), &ordered.to_string()];
         Self(dated("strongroom/booking/v1", &parts, ordered.start()))
     }
 }
 
 impl Intent {
     /// Returns the order date, which the transfer's ID encodes, or `None` if the intent has no
-    /// reference.
+    /// external ID.
     pub fn ordered(&self) -> Option<Date> {
-        self.reference.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
+        self.external_id.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
     }
 }
 
@@ -100,7 +100,7 @@ impl Subject {
     /// for other subjects the server chooses.
     pub fn proposal_id(&self) -> Option<ProposalId> {
         let Self::BookTransfer(book_transfer) = self else { return None };
-        Some(ProposalId::ordered(&book_transfer.reference, book_transfer.ordered))
+        Some(ProposalId::ordered(&book_transfer.external_id, book_transfer.ordered))
     }
 }
 
@@ -110,7 +110,7 @@ impl Subject {
 /// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
     let duplicate = if let Command::RequestTransfer { intent, .. } = command
-        && intent.reference.is_some()
+        && intent.external_id.is_some()
         && state.transfers.contains_key(&intent.transfer)
     {
         reasons::external_id_used_by_transfer(intent.transfer)
@@ -124,17 +124,17 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
     ErrorCode::IdTaken.refuse(duplicate)
 }
 
-/// Checks that an order's transfer ID is derived from its reference, and that any other withdrawal
-/// does not use a derived ID.
+/// Checks that an order's transfer ID is derived from its external ID, and that any other
+/// withdrawal does not use a derived ID.
 pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
-    let order = intent.reference.as_ref().zip(intent.ordered());
+    let order = intent.external_id.as_ref().zip(intent.ordered());
     let expected =
-        order.map(|(reference, day)| TransferId::ordered(intent.account, reference, day));
+        order.map(|(external_id, day)| TransferId::ordered(intent.account, external_id, day));
     check_id(intent.transfer.0, expected.map(|id| id.0))
 }
 
-/// Like [`check_transfer_id`], for a proposal. `expected` is the ID derived from its reference, if
-/// it has one.
+/// Like [`check_transfer_id`], for a proposal. `expected` is the ID derived from its external ID,
+/// if it has one.
 pub(crate) fn check_proposal_id(
     id: ProposalId,
     expected: Option<ProposalId>,
@@ -148,7 +148,7 @@ fn check_id(id: uuid::Uuid, expected: Option<uuid::Uuid>) -> Result<(), Refusal>
         None if is_derived(id) => reasons::id_reserved_for_orders(),
         Some(_) | None => return Ok(()),
     };
-    ErrorCode::Reference.refuse(reason)
+    ErrorCode::ExternalIdInvalid.refuse(reason)
 }
 
 #[cfg(test)]

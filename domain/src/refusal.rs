@@ -161,7 +161,7 @@ error_codes! {
     /// The invoice has expired, is already being paid, or doesn't match the transfer.
     PaymentRequest = "payment-request",
     /// The id isn't derived from the order's external ID and date.
-    Reference = "reference",
+    ExternalIdInvalid = "external_id_invalid",
     /// The book transfer doesn't balance or names too many accounts, or the policy disables book
     /// transfers.
     BookTransferInvalid = "book-transfer-invalid",

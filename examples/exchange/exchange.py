@@ -15,9 +15,9 @@ DECIMALS = {LTC: 8, ETH: 18}
 NAMES = [f"{last}, {first}" for last in ("Adler", "Berg", "Costa", "Dahl") for first in ("Ada", "Ben", "Cleo", "Dario", "Eva")]
 CLIENTS = len(NAMES)
 TODAY = time.strftime("%Y-%m-%d", time.gmtime())
-RUN = uuid.uuid4().hex[:8]  # A reference works once, so each run has its own.
+RUN = uuid.uuid4().hex[:8]  # An external ID works once, so each run has its own.
 Client = collections.namedtuple("Client", "id accounts addresses sells buys")
-orders = {}  # By reference. A real exchange has them in its database.
+orders = {}  # By external ID. A real exchange has them in its database.
 books = collections.Counter()  # The balance of each account, by the exchange's own calculation.
 
 
@@ -55,24 +55,24 @@ def book_trades(clients):
         changes[client.accounts[client.sells]] -= LOT[client.sells]
         changes[client.accounts[client.buys]] += LOT[client.buys] - fee
         changes[config["assets"][client.buys]["own_account"]] += fee
-    book_transfer = {"reference": f"trades-{RUN}", "ordered": TODAY}
+    book_transfer = {"external_id": f"trades-{RUN}", "ordered": TODAY}
     book_transfer["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
     book_transfer["to"] = {account: str(change) for account, change in changes.items() if change > 0}
-    order = orders[book_transfer["reference"]] = {"subject": {"book-transfer": book_transfer}}
+    order = orders[book_transfer["external_id"]] = {"subject": {"book-transfer": book_transfer}}
     proposal = custody("/proposals", order)["proposal"]
     wait_for(f"/approvals/{proposal}", "proposal", lambda proposal: proposal["state"] == "fulfilled")
     books.update(changes)
 
 
-def pay_out(client, reference, address):
+def pay_out(client, external_id, address):
     """Orders half a lot to the client's own address. Returns the transfer's id."""
     asset = client.buys
     compliance(f"/clients/{client.id}/payees", {"network": asset.split("/")[0], "address": address, "own": True})
-    orders[reference] = {
-        "reference": reference, "ordered": TODAY, "account": client.accounts[asset], "wallet": config["assets"][asset]["wallet"],
+    orders[external_id] = {
+        "external_id": external_id, "ordered": TODAY, "account": client.accounts[asset], "wallet": config["assets"][asset]["wallet"],
         "asset": asset, "amount": str(LOT[asset] // 2), "destination": address,
     }
-    return custody("/transactions", orders[reference])["transaction"]
+    return custody("/transactions", orders[external_id])["transaction"]
 
 
 def shown(units, asset):

@@ -1,5 +1,5 @@
 //! Finds rows by what users know of them: an id or its end, an address, a transaction's id, or any part of a name or
-//! of a reference. Each column's [`Lookup`] says what applies to it.
+//! of an external ID. Each column's [`Lookup`] says what applies to it.
 
 use crate::{
     ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Projection, Row,
@@ -13,7 +13,7 @@ use strongroom_domain::ClientId;
 const SHORT_ID_LENGTH: usize = 8;
 /// The index of parts has each three characters that follow each other, so it can't find fewer.
 const MIN_PART_LENGTH: usize = 3;
-/// No label or reference is longer.
+/// No label or external ID is longer.
 const MAX_PART_LENGTH: usize = 200;
 
 /// Projections whose rows are found by their own id and their own texts. Those with names come first.

@@ -29,7 +29,7 @@ pub struct AutoApprovers {
     orders: Orders,
 }
 
-/// The accounting system's orders, by their reference.
+/// The accounting system's orders, by their external ID.
 pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 
 impl AutoApprovers {
@@ -49,13 +49,13 @@ impl AutoApprovers {
         Self { _processes: auto_approvers.map(start), orders }
     }
 
-    /// Gives the request for a payment a reference, and stores it in the accounting system. Returns the body to send.
+    /// Gives the request for a payment an external ID, and stores it in the accounting system. Returns the body to send.
     pub fn order(&self, mut request: Value) -> Value {
         let mut orders = self.orders.lock().expect("the orders");
-        let reference = format!("payout-{}", orders.len());
-        request["reference"] = json!(reference);
+        let external_id = format!("payout-{}", orders.len());
+        request["external_id"] = json!(external_id);
         request["ordered"] = json!(Date::from_timestamp(SystemTime::now().into()));
-        orders.insert(reference, request.clone());
+        orders.insert(external_id, request.clone());
         request
     }
 }
@@ -86,7 +86,8 @@ fn ask_auto_approvers(desk: &Desk) {
     desk.enact(policy);
 }
 
-/// Starts an accounting system that responds to `/orders/REFERENCE` until the test's process ends.
+/// Starts an accounting system that responds to `/orders/EXTERNAL_ID` until the test's process
+/// ends.
 pub fn serve_orders(port: u16) -> Orders {
     let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
     let orders = Orders::default();
@@ -108,8 +109,8 @@ fn respond(auto_approver: TcpStream, orders: &Orders) -> std::io::Result<()> {
     let mut order = None;
     while auto_approver.read_line(&mut line)? > 0 {
         if let Some(path) = line.strip_prefix("GET /orders/") {
-            let reference = path.split(' ').next().unwrap_or_default();
-            order = orders.lock().expect("the orders").get(reference).map(Value::to_string);
+            let external_id = path.split(' ').next().unwrap_or_default();
+            order = orders.lock().expect("the orders").get(external_id).map(Value::to_string);
         } else if line == "\r\n" {
             let status = if order.is_some() { "200 OK" } else { "404 Not Found" };
             let body = order.take().unwrap_or_default();

@@ -352,7 +352,7 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
     let Some(call) = transfer.read("call")? else { return Ok(None) };
     Ok(Some(Intent {
         transfer: transfer.read("transaction")?,
-        reference: transfer.read("reference")?,
+        external_id: transfer.read("external_id")?,
         account: transfer.read("account")?,
         wallet: transfer.read("wallet")?,
         network: transfer.read("network")?,

@@ -36,7 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
-                 for transfers that are stuck have routes of their own. A book transfer whose reference was \
+                 for transfers that are stuck have routes of their own. A book transfer whose external ID was \
                  used is refused with the code `id-taken`, and the response names its proposal.",
             )
             .permission_by_kind(permission_name)

@@ -39,7 +39,7 @@ const MAX_RESULTS: usize = 20;
 #[into_params(parameter_in = Query)]
 pub struct LookFor {
     /// An id or its last 8 characters, an address, the id of a transaction on a blockchain, or any part of a label or
-    /// of a reference.
+    /// of an external ID.
     pub text: String,
 }
 

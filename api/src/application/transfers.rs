@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Requests a transfer.",
                 "If the policy forbids it, the response names the rule. If not, users can approve \
-                 the transfer. Signers sign it when enough users have done so. A `reference` that \
+                 the transfer. Signers sign it when enough users have done so. An `external_id` that \
                  was used is refused with the code `id-taken`, and the response names its transfer.",
             )
             .roles(&[Role::Initiator])
@@ -118,12 +118,14 @@ impl Application {
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
         let fee_account = self.bus().read(|state| fee_account(state, request));
-        let transfer = match (&request.reference, request.ordered) {
-            (Some(reference), Some(day)) => TransferId::ordered(request.account, reference, day),
+        let transfer = match (&request.external_id, request.ordered) {
+            (Some(external_id), Some(day)) => {
+                TransferId::ordered(request.account, external_id, day)
+            }
             (None, None) => TransferId(self.bus().new_id()),
             (Some(_), None) | (None, Some(_)) => {
                 let reason =
-                    "send both `reference` and `ordered`, the day of the order, or neither";
+                    "send both `external_id` and `ordered`, the day of the order, or neither";
                 return Err(Failure::Malformed(reason.to_owned()));
             }
         };
@@ -139,7 +141,7 @@ impl Application {
             request: payable.asks.map(|(request, _)| request),
             call: None,
             to_contract: false,
-            reference: request.reference.clone(),
+            external_id: request.external_id.clone(),
             fee_account,
             max_fee: request.max_fee.unwrap_or_default(),
         })
@@ -334,7 +336,8 @@ impl Application {
     }
 }
 
-/// Adds the transfer's id if the request was refused because that transfer has used its reference.
+/// Adds the transfer's id if the request was refused because that transfer has used its external
+/// ID.
 fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
     if let Failure::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. }) = failure {
         return Failure::RefusedAndRecorded { refusal, transfer };

@@ -385,7 +385,7 @@ impl Application {
             request: None,
             call: None,
             to_contract: false,
-            reference: None,
+            external_id: None,
             fee_account: account,
             max_fee: channel.max_fee,
         };

@@ -38,10 +38,10 @@ pub struct ProblemDocument {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<views::Reason>,
     /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id-taken`: the
-    /// transfer that has used the reference.
+    /// transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
-    /// With the code `id-taken`: the proposal that has used the book transfer's reference.
+    /// With the code `id-taken`: the proposal that has used the book transfer's external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
 }

@@ -181,7 +181,7 @@ impl Steps for TestLedger {
     ) -> ProposalId {
         let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
         self.pass_proposal(Subject::BookTransfer(BookTransfer {
-            reference: label(external_id),
+            external_id: label(external_id),
             ordered: Date::from_timestamp(self.now),
             from: from.iter().map(part).collect(),
             to: to.iter().map(part).collect(),
@@ -219,7 +219,7 @@ impl Steps for TestLedger {
     fn intent(&self, ids: TestWallet, n: u8, amount: u128, max_fee: u128) -> Intent {
         let (account, wallet, to) = (ids.account(), ids.wallet(), self.destination(ids));
         Intent {
-            reference: (n == ORDER).then(|| label(EXTERNAL_ID)),
+            external_id: (n == ORDER).then(|| label(EXTERNAL_ID)),
             ..withdrawal_intent(transfer(n), account, wallet, ids.asset(), to, amount, max_fee)
         }
     }

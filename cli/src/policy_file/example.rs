@@ -272,7 +272,7 @@ impl Example {
                 .clone()
                 .map(|function| Box::new(Call { function, values: BTreeMap::new() })),
             to_contract: false,
-            reference: None,
+            external_id: None,
             fee_account: AccountId(Uuid::nil()),
             max_fee: parse_amount(max_fee, network.decimals())?,
         })

@@ -94,7 +94,7 @@ pub enum Cause {
         /// The proposal that approved it.
         proposal: ProposalId,
         /// Its external ID in the institution's accounting system.
-        reference: Label,
+        external_id: Label,
     },
 }
 

@@ -110,7 +110,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
     let no_account = AccountId(Uuid::nil());
     Ok(Intent {
         transfer: id,
-        reference: None,
+        external_id: None,
         account: no_account,
         fee_account: no_account,
         amount: sum(members.iter().map(|member| member.amount))?,

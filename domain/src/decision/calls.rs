@@ -75,7 +75,7 @@ pub fn allowance_transfer(
     let limits = InternalTransferLimits::for_wallet(state, wallet, now)?;
     let intent = Intent {
         transfer,
-        reference: None,
+        external_id: None,
         account: limits.account,
         wallet,
         network,

@@ -115,8 +115,9 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
         state.closed.check_transfer(intent.transfer, now)?;
         if matches!(command, C::RequestTransfer { .. }) {
             order::check_transfer_id(intent)?;
-        } else if intent.reference.is_some() {
-            return ErrorCode::Reference.refuse(reasons::internal_transfer_has_external_id());
+        } else if intent.external_id.is_some() {
+            return ErrorCode::ExternalIdInvalid
+                .refuse(reasons::internal_transfer_has_external_id());
         }
     }
     if let C::RequestTransfer { proposal, .. }

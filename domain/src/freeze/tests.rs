@@ -33,7 +33,7 @@ fn intent() -> Intent {
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: AccountId(Uuid::from_u128(2)),
         amount: Amount::new(5),
         max_fee: Amount::new(1),

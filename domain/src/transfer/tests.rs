@@ -32,7 +32,7 @@ fn intent() -> Intent {
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: AccountId(Uuid::from_u128(4)),
         max_fee: Amount::new(10),
     }

@@ -240,7 +240,7 @@ mod tests {
             request: None,
             call: None,
             to_contract: false,
-            reference: None,
+            external_id: None,
             fee_account: AccountId(id),
             max_fee,
         };

@@ -113,7 +113,7 @@ pub fn withdrawal_intent(
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: account,
         max_fee: Amount::new(max_fee),
     }

@@ -65,13 +65,13 @@ fn side(accounts: &[AccountId], units: u128) -> BTreeMap<AccountId, Amount> {
 
 /// A book transfer from one account to another.
 pub(crate) fn between(
-    reference: &str,
+    external_id: &str,
     from: AccountId,
     to: AccountId,
     units: u128,
 ) -> BookTransfer {
     BookTransfer {
-        reference: label(reference),
+        external_id: label(external_id),
         ordered: "2026-11-22".parse().unwrap(),
         from: side(&[from], units),
         to: side(&[to], units),
@@ -79,13 +79,13 @@ pub(crate) fn between(
 }
 
 /// A book transfer of LTC from the first client to the buyer.
-pub(crate) fn sale(reference: &str, units: u128) -> BookTransfer {
-    between(reference, LTC_ACCOUNT, BUYER_LTC, units)
+pub(crate) fn sale(external_id: &str, units: u128) -> BookTransfer {
+    between(external_id, LTC_ACCOUNT, BUYER_LTC, units)
 }
 
-/// The proposal ID, which is derived from the reference and the order date.
+/// The proposal ID, which is derived from the external ID and the order date.
 fn id_of(book_transfer: &BookTransfer) -> ProposalId {
-    ProposalId::ordered(&book_transfer.reference, book_transfer.ordered)
+    ProposalId::ordered(&book_transfer.external_id, book_transfer.ordered)
 }
 
 fn propose(ledger: &TestLedger, book_transfer: &BookTransfer) -> Command {
@@ -136,9 +136,14 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
 }
 
 /// A book transfer in which `payer` pays `units` to each of `accounts`.
-fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u128) -> BookTransfer {
+fn to_each(
+    external_id: &str,
+    payer: AccountId,
+    accounts: &[AccountId],
+    units: u128,
+) -> BookTransfer {
     let sum = units * u128::try_from(accounts.len()).unwrap();
-    BookTransfer { to: side(accounts, units), ..between(reference, payer, payer, sum) }
+    BookTransfer { to: side(accounts, units), ..between(external_id, payer, payer, sum) }
 }
 
 /// A ledger in which the buyer received 5 000 wei, and then traded 3 000 of them for 1 000 litoshi.
@@ -354,24 +359,24 @@ fn a_book_transfers_id_must_be_derived_from_its_external_id() {
     let proposal = id_of(&book_transfer);
     ledger.refused(
         governance::propose(&ledger, 1, Subject::BookTransfer(book_transfer)),
-        ErrorCode::Reference,
+        ErrorCode::ExternalIdInvalid,
     );
     let expires_at = ledger.in_an_hour();
     for subject in [Subject::BookTransfer(sale("fees", 1_000)), ProveReserves {}.into()] {
         let command = Command::Propose { proposal, subject, initiator: INITIATOR, expires_at };
-        ledger.refused(command, ErrorCode::Reference);
+        ledger.refused(command, ErrorCode::ExternalIdInvalid);
     }
 }
 
-/// Every event repeats the reference, so the test uses the longest possible one.
+/// Every event repeats the external ID, so the test uses the longest possible one.
 #[test]
 fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 1_000);
-    let reference = "\u{1f4b6}".repeat(200);
-    let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
+    let external_id = "\u{1f4b6}".repeat(200);
+    let too_many = to_each(&external_id, LTC_ACCOUNT, &accounts, 1_000);
     refused(&mut ledger, &too_many, ErrorCode::BookTransferInvalid);
-    carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
+    carry_out(&mut ledger, &to_each(&external_id, LTC_ACCOUNT, &accounts[1..], 1_000));
     let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
     let bytes = RecordedEntry::payload(command, events).unwrap().len();
     // An overdraft, an NFT's name and the longest amounts add less than 400 bytes to an event.
@@ -407,7 +412,7 @@ fn the_approval_message_lists_each_account() {
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let expected = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
-Reference:    "trades"
+External ID:  "trades"
 Ordered on:   2026-11-22
 In all:       0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
 From:         0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
@@ -472,7 +477,8 @@ fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
     for per in [LimitPer::Client, LimitPer::Initiator, LimitPer::All] {
         let mut ledger = exchange();
         limit(&mut ledger, per, 1_000);
-        let [first, second] = ["a", "b"].map(|reference| open(&mut ledger, &sale(reference, 600)));
+        let [first, second] =
+            ["a", "b"].map(|external_id| open(&mut ledger, &sale(external_id, 600)));
         ledger.approve(first, &[ANN, BEN]);
         ledger.approve(second, &[ANN]);
         ledger.refused(ledger.vote(second, BEN, Vote::Approve), ErrorCode::Policy);

@@ -249,8 +249,9 @@ fn two_book_transfers_in_a_list_cannot_repay_the_same_overdraft() {
     book_transfers::carry_out(&mut ledger, &sale("everything", INITIAL_BALANCE));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
-    let proposals = ["a", "b"].map(|reference| book_transfers::open(&mut ledger, &back(reference)));
+    let back = |external_id| between(external_id, BUYER_LTC, LTC_ACCOUNT, 400_000);
+    let proposals =
+        ["a", "b"].map(|external_id| book_transfers::open(&mut ledger, &back(external_id)));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
     assert_eq!(skip_reason(&ledger, proposals[1], BEN), ErrorCode::BookTransferInvalid);

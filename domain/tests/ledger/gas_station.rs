@@ -117,7 +117,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: tokens::GAS,
         max_fee: Amount::new(max_fee),
     };

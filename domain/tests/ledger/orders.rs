@@ -1,5 +1,5 @@
 //! Tests orders: withdrawals that the institution's accounting system requests with an external ID
-//! (`reference`).
+//! (`external_id`).
 //!
 //! The transfer ID is derived from the account, the external ID and the order date, so each order
 //! takes effect at most once. With a wildcard allowlist entry, orders can pay any address, within a
@@ -26,22 +26,22 @@ const DAY_S: u64 = 86_400;
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 
 /// Returns `intent` with the external ID `text`, and the transfer ID derived from it for `day`.
-fn with_reference(intent: Intent, text: &str, day: Date) -> Intent {
-    let reference = label(text);
-    let transfer = TransferId::ordered(intent.account, &reference, day);
-    Intent { transfer, reference: Some(reference), ..intent }
+fn with_external_id(intent: Intent, text: &str, day: Date) -> Intent {
+    let external_id = label(text);
+    let transfer = TransferId::ordered(intent.account, &external_id, day);
+    Intent { transfer, external_id: Some(external_id), ..intent }
 }
 
 /// Builds today's order `payout-1`, in LTC.
 fn order(ledger: &TestLedger) -> Intent {
-    with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::from_timestamp(ledger.now))
+    with_external_id(intent(1, LTC_WALLET, 1_000), "payout-1", Date::from_timestamp(ledger.now))
 }
 
 /// Builds today's order `n`, for 1 000 of the client's ether, to an address unique to `n`.
 pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
     let withdrawal = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
-    with_reference(withdrawal, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
+    with_external_id(withdrawal, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
 }
 
 /// Builds the request for `intent`, with [`transfer_proposal`] `n` as its proposal.
@@ -115,7 +115,7 @@ fn the_approval_message_shows_the_external_id_and_the_derived_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let text = message_about(&mut ledger, 1, withdrawal);
-    let lines = "\nReference:    \"payout-1\"\nOrdered on:   2026-11-22\n\
+    let lines = "\nExternal ID:  \"payout-1\"\nOrdered on:   2026-11-22\n\
                  Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
     assert!(text.contains(lines), "{text}");
 }
@@ -177,7 +177,7 @@ fn an_order_cannot_have_another_id() {
     for transfer in [transfer(1), a_millisecond_later] {
         ledger.refused(
             request(&ledger, 1, Intent { transfer, ..withdrawal.clone() }),
-            ErrorCode::Reference,
+            ErrorCode::ExternalIdInvalid,
         );
     }
 }
@@ -188,15 +188,15 @@ fn no_other_withdrawal_can_have_the_id_of_an_order() {
     let withdrawal = order(&ledger);
     let other_account = intent(1, ETH_WALLET, 1_000);
     for other in [
-        Intent { reference: None, ..withdrawal.clone() },
-        Intent { reference: Some(label("payout-2")), ..withdrawal.clone() },
+        Intent { external_id: None, ..withdrawal.clone() },
+        Intent { external_id: Some(label("payout-2")), ..withdrawal.clone() },
         Intent {
             transfer: withdrawal.transfer,
-            reference: withdrawal.reference.clone(),
+            external_id: withdrawal.external_id.clone(),
             ..other_account
         },
     ] {
-        ledger.refused(request(&ledger, 1, other), ErrorCode::Reference);
+        ledger.refused(request(&ledger, 1, other), ErrorCode::ExternalIdInvalid);
     }
 }
 
@@ -206,7 +206,7 @@ fn another_account_or_day_can_have_the_same_external_id() {
     let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
         let day = Date::from_timestamp(now.plus_seconds(days * DAY_S));
-        with_reference(intent(1, wallet, 1_000), "payout-1", day)
+        with_external_id(intent(1, wallet, 1_000), "payout-1", day)
     };
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
         assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");
@@ -228,11 +228,13 @@ fn an_internal_transfer_cannot_have_an_external_id() {
         allows: None,
     };
     let requested = InternalRequested { intent: intent.clone(), internal };
-    ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::Reference);
+    ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::ExternalIdInvalid);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
-    ledger
-        .refused(Command::RequestRefill { intent, to, proposal, expires_at }, ErrorCode::Reference);
+    ledger.refused(
+        Command::RequestRefill { intent, to, proposal, expires_at },
+        ErrorCode::ExternalIdInvalid,
+    );
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRe
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: rotation.fee_account,
         max_fee: rotation.max_fee,
     };

@@ -50,7 +50,7 @@ pub static POSTINGS: Projection = Projection {
              `reversal`: the blockchain dropped a deposit or a payment again.",
         ),
         Column::text(
-            "reference",
+            "external_id",
             "payout-4711",
             "The number of the withdrawal or book transfer in the accounting system.",
         )
@@ -104,8 +104,8 @@ fn cause_columns(
             Ok(json!({ "purpose": purpose, "deposit": deposit }))
         }
         Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
-        Cause::BookTransfer { proposal, reference } => Ok(
-            json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "reference": reference }),
+        Cause::BookTransfer { proposal, external_id } => Ok(
+            json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "external_id": external_id }),
         ),
     }
 }
@@ -116,7 +116,7 @@ fn transfer_columns(
     purpose: Purpose,
 ) -> Result<Value, ApplyError> {
     let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
-    Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
+    Ok(json!({ "purpose": purpose, "transaction": id, "external_id": transfer.get("external_id") }))
 }
 
 /// The amounts that one event adds to an account, and takes from it.

@@ -58,7 +58,7 @@ pub static PROPOSALS: Projection = Projection {
             .filterable()
             .optional(),
         Column::text(
-            "reference",
+            "external_id",
             "payout-4711",
             "The transfer's or book transfer's number in the accounting system.",
         )
@@ -177,7 +177,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
 /// Copies what lists are filtered and sorted by, because an index can't reach into another table.
 fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, ApplyError> {
     if let Subject::BookTransfer(book_transfer) = subject {
-        return Ok(json!({ "reference": book_transfer.reference }));
+        return Ok(json!({ "external_id": book_transfer.external_id }));
     }
     let Subject::Transfer(proposed) = subject else { return Ok(json!({})) };
     let id = proposed.intent.transfer;
@@ -191,7 +191,7 @@ fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, ApplyErr
         "value",
         "currency",
         "destination",
-        "reference",
+        "external_id",
     ];
     Ok(copied.into_iter().map(|name| (name, transfer.get(name).clone())).collect())
 }

@@ -29,7 +29,7 @@ pub static TRANSFERS: Projection = Projection {
     columns: &[
         Column::id("transaction", "The transfer's id.").found_by(Lookup::ShortId),
         Column::time("requested_at", "When the transfer was requested.").found_by(Lookup::Days),
-        Column::text("reference", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
+        Column::text("external_id", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
             .filterable()
             .optional(),
         Column::text("ordered", "2026-01-31", "The day of the order, in UTC.").optional(),
@@ -358,7 +358,7 @@ fn common_columns(
     let columns = json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
-        "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
+        "amount": intent.amount, "external_id": intent.external_id, "ordered": intent.ordered(),
         "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
         "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,

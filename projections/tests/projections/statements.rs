@@ -34,7 +34,7 @@ fn figures(posting: &Row) -> [&str; 6] {
 }
 
 #[tokio::test]
-async fn a_withdrawal_and_its_reversal_have_the_orders_reference() {
+async fn a_withdrawal_and_its_reversal_have_the_orders_external_id() {
     let mut ledger = funded();
     let id = transfer(ORDER);
     let intent = ledger.intent(LTC, ORDER, 100_000, 1_000);
@@ -50,9 +50,12 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_reference() {
     assert_eq!(figures(&lines[1]), ["payment", "0", "100000", "700", "399300", "0"]);
     assert_eq!(figures(&lines[2]), ["reversal", "100700", "0", "0", "500000", "0"]);
     for line in &lines[1..] {
-        assert_eq!((line.text("reference"), line.get("transaction")), ("payout-4711", &json!(id)));
+        assert_eq!(
+            (line.text("external_id"), line.get("transaction")),
+            ("payout-4711", &json!(id))
+        );
     }
-    let ordered = rows(&projections, &TRANSFERS, Filter::equals("reference", "payout-4711"));
+    let ordered = rows(&projections, &TRANSFERS, Filter::equals("external_id", "payout-4711"));
     assert_eq!(ordered[0].text("ordered"), "2026-11-22");
 }
 
@@ -125,7 +128,7 @@ async fn a_client_sees_only_their_own_part_of_a_book_transfer() {
     let own = book_transfer.for_clients(Some([CLIENT].into()));
     let lines = rows(&projections, &POSTINGS, own.clone());
     let [line] = lines.as_slice() else { panic!("{lines:?}") };
-    assert_eq!((line.get("account"), line.text("reference")), (&json!(LTC.account()), "trades"));
+    assert_eq!((line.get("account"), line.text("external_id")), (&json!(LTC.account()), "trades"));
     assert!(rows(&projections, &PROPOSALS, own).is_empty());
 }
 
@@ -142,7 +145,7 @@ async fn a_large_book_transfer_has_its_sums_instead_of_its_accounts() {
     let listed = row(&projections, &PROPOSALS, small);
     assert_eq!(listed.get("subject")["book-transfer"]["to"].as_object().unwrap().len(), 9);
     let summed = row(&projections, &PROPOSALS, large);
-    let order = json!({ "reference": "large", "ordered": "2026-11-22", "from": {}, "to": {} });
+    let order = json!({ "external_id": "large", "ordered": "2026-11-22", "from": {}, "to": {} });
     assert_eq!(summed.get("subject")["book-transfer"], order);
     let sums = json!({ "litecoin-regtest/ltc": "50" });
     assert_eq!(summed.get("book_transfer"), &json!({ "accounts": 11, "sums": sums }));

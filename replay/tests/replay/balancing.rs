@@ -90,8 +90,8 @@ fn a_book_transfer_cannot_credit_without_a_matching_debit() {
         amount: Amount::new(5),
         purpose: Purpose::BookTransfer,
     };
-    let reference = "trades".to_owned().try_into().unwrap();
-    let cause = Cause::BookTransfer { proposal: transfer_proposal(1), reference };
+    let external_id = "trades".to_owned().try_into().unwrap();
+    let cause = Cause::BookTransfer { proposal: transfer_proposal(1), external_id };
     let asset = LTC.network.native_asset();
     let event = Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();

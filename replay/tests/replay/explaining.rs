@@ -59,7 +59,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
 }
 
 #[tokio::test]
-async fn explain_shows_a_withdrawals_reference() {
+async fn explain_shows_a_withdrawals_external_id() {
     let mut ledger = scenario::sample();
     let intent = ledger.intent(LTC, ORDER, 5_000, 100);
     ledger.request_withdrawal(intent, ORDER).unwrap();
@@ -117,7 +117,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let mut ledger = scenario::sample();
     let buyer = ledger.open_for_another_client(1);
     let subject = Subject::BookTransfer(BookTransfer {
-        reference: "trades".to_owned().try_into().unwrap(),
+        external_id: "trades".to_owned().try_into().unwrap(),
         ordered: Date::from_timestamp(ledger.now),
         from: [(LTC.account(), Amount::new(7))].into(),
         to: [(buyer, Amount::new(7))].into(),

@@ -90,7 +90,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(100_000),
     };

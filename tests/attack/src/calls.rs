@@ -63,7 +63,7 @@ impl Heist {
         let wallet = self.paying_wallet()?;
         Some(Intent {
             transfer: TransferId(self.new_id()),
-            reference: None,
+            external_id: None,
             account: account_in(asset, ACCOUNTS[0]),
             wallet,
             network: asset.network(),
@@ -323,7 +323,7 @@ impl Heist {
         }
         let intent = Intent {
             transfer: TransferId(self.new_id()),
-            reference: None,
+            external_id: None,
             account: limits.account,
             asset: call.network.native_asset(),
             amount: coins,

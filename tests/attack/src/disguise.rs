@@ -30,8 +30,8 @@ const KIND: &str = "hostile text";
 fn with_derived_ids(mut command: Command, today: Date) -> Command {
     match &mut command {
         Command::RequestTransfer { intent, .. } => {
-            if let Some(reference) = &intent.reference {
-                intent.transfer = TransferId::ordered(intent.account, reference, today);
+            if let Some(external_id) = &intent.external_id {
+                intent.transfer = TransferId::ordered(intent.account, external_id, today);
             }
         }
         Command::Propose { proposal, subject, .. } => {
@@ -135,7 +135,7 @@ impl Heist {
                 None => intent.destination = self.cast.payees[1].clone(),
             }
             if optional == 1 {
-                intent.reference = Some(label(&format!("note-{}", self.random.r#gen::<u32>())));
+                intent.external_id = Some(label(&format!("note-{}", self.random.r#gen::<u32>())));
             } else if optional == 2 {
                 intent.request = Some(PaymentRequest {
                     text: "invoice".to_owned(),
@@ -183,12 +183,12 @@ impl Heist {
             self.write(None, Command::OpenAccount { account, client, asset, user: INITIATOR });
             to.push((account, 1));
         }
-        let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
+        let external_id = label(&format!("interest-{}", self.random.r#gen::<u32>()));
         let ordered = Date::from_timestamp(self.past.now);
         let book_transfer = |to: &[(AccountId, u128)]| {
             let sum = to.iter().map(|(_, units)| units).sum();
             Subject::from(BookTransfer {
-                reference: reference.clone(),
+                external_id: external_id.clone(),
                 ordered,
                 from: [(ACCOUNTS[0], Amount::new(sum))].into(),
                 to: to.iter().map(|(account, units)| (*account, Amount::new(*units))).collect(),

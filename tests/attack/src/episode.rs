@@ -396,10 +396,10 @@ impl Heist {
         let mut accounts = [ACCOUNTS[0], ACCOUNTS[1]];
         accounts.shuffle(&mut self.random);
         let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN])?);
-        let reference = label(&format!("trade-{}", self.random.r#gen::<u32>()));
+        let external_id = label(&format!("trade-{}", self.random.r#gen::<u32>()));
         let [from, to] = accounts.map(|account| [(account, amount)].into());
         self.propose(
-            BookTransfer { reference, ordered: Date::from_timestamp(self.past.now), from, to }
+            BookTransfer { external_id, ordered: Date::from_timestamp(self.past.now), from, to }
                 .into(),
         );
         Some(())

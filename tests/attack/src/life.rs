@@ -90,7 +90,7 @@ impl Heist {
         };
         Some(Intent {
             transfer: TransferId(self.new_id()),
-            reference: None,
+            external_id: None,
             account,
             wallet,
             network,
@@ -111,16 +111,16 @@ impl Heist {
         Some(WALLETS[usize::from(is_rotated)])
     }
 
-    /// Lets the accounting system order a transfer. Returns its id, which depends on its reference, and its request.
+    /// Lets the accounting system order a transfer. Returns its id, which depends on its external ID, and its request.
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
         if self.cast.has(Safeguard::AutoApprovers) || self.one_in(4) {
-            let reference = label(&format!("order-{}", self.random.r#gen::<u32>()));
+            let external_id = label(&format!("order-{}", self.random.r#gen::<u32>()));
             intent.transfer = TransferId::ordered(
                 intent.account,
-                &reference,
+                &external_id,
                 Date::from_timestamp(self.past.now),
             );
-            intent.reference = Some(reference);
+            intent.external_id = Some(external_id);
         }
         self.past.withdrawals.push(intent.clone());
         let proposal = ProposalId(self.new_id());

@@ -12,8 +12,17 @@ use crate::screen::Page;
 const PAYMENT_FIELDS: [&str; 6] =
     ["PAY ", "To:", "Calls:", "Fee at most:", "From wallet:", "For account:"];
 /// The lines that list a policy's changes, and the sides of a book transfer.
-const LISTING_LINES: [&str; 9] =
-    ["  - ", "  + ", "  ! ", "    becomes:", "Reference:", "In all:", "From:", "To:", "  Account:"];
+const LISTING_LINES: [&str; 9] = [
+    "  - ",
+    "  + ",
+    "  ! ",
+    "    becomes:",
+    "External ID:",
+    "In all:",
+    "From:",
+    "To:",
+    "  Account:",
+];
 
 /// What the judge must know besides the message, in order to match an approval with a transaction.
 pub(crate) struct ReadingContext {
@@ -92,8 +101,9 @@ impl Page {
     fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
         let (transfer, asked_at) = context.transfer.clone()?;
         let account = self.id("For account:")?;
-        let order = self.field("Reference:").zip(self.field("Ordered on:"));
-        let order = order.map(|(reference, day)| format!("{reference} of {day} from {account}"));
+        let order = self.field("External ID:").zip(self.field("Ordered on:"));
+        let order =
+            order.map(|(external_id, day)| format!("{external_id} of {day} from {account}"));
         let value = |line: &str| {
             let (name, value) = line.trim().split_once(':')?;
             let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());
@@ -133,7 +143,7 @@ impl Page {
                 );
             }
         }
-        Some(Matter::BookTransfer { order: self.field("Reference:")?.to_owned(), to })
+        Some(Matter::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
     }
 
     /// Reads the new destinations and the new velocity limit. The judge goes on enforcing every other rule.

@@ -594,7 +594,7 @@ impl Heist {
         let transfer = TransferId(self.new_id());
         let intent = Intent {
             transfer,
-            reference: None,
+            external_id: None,
             account: limits.account,
             wallet,
             network,

@@ -115,17 +115,17 @@ impl<'a> Attacker<'a> {
         Self { strongroom, exchange, orders: serve_orders(exchange.orders_port), address, today }
     }
 
-    fn withdrawal(&self, reference: &str, amount: u128) -> Value {
+    fn withdrawal(&self, external_id: &str, amount: u128) -> Value {
         let own_funds = &self.exchange.ether;
         json!({
-            "reference": reference, "ordered": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
+            "external_id": external_id, "ordered": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
             "asset": NETWORK.native_asset(), "amount": amount.to_string(), "destination": self.address,
         })
     }
 
     /// Lets the accounting system have this order.
-    fn store(&self, reference: &str, order: Value) {
-        self.orders.lock().unwrap().insert(reference.to_owned(), order);
+    fn store(&self, external_id: &str, order: Value) {
+        self.orders.lock().unwrap().insert(external_id.to_owned(), order);
     }
 
     /// Returns the transfer's id.
@@ -146,11 +146,11 @@ impl<'a> Attacker<'a> {
         for (field, ordered) in
             [("amount", (SMALL - 1).to_string()), ("destination", unowned_address(NETWORK))]
         {
-            let reference = format!("another-{field}");
-            let withdrawal = self.withdrawal(&reference, SMALL);
+            let external_id = format!("another-{field}");
+            let withdrawal = self.withdrawal(&external_id, SMALL);
             let mut order = withdrawal.clone();
             order[field] = json!(ordered);
-            self.store(&reference, order);
+            self.store(&external_id, order);
             self.strongroom.desk.wait_for(&self.request(&withdrawal), &["rejected"]);
         }
     }
@@ -162,7 +162,7 @@ impl<'a> Attacker<'a> {
         let book_transfer = |amount: u128| {
             let amount = amount.to_string();
             json!({ "subject": { "book-transfer": {
-                "reference": "interest", "ordered": self.today,
+                "external_id": "interest", "ordered": self.today,
                 "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
             }}})
         };

@@ -21,7 +21,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 static EXPORTED: &[(&Projection, &str)] = &[
     (
         &TRANSFERS,
-        "requested_at client_label asset amount value currency state destination_label destination reference paid fee \
+        "requested_at client_label asset amount value currency state destination_label destination external_id paid fee \
          network wallet_label txid client transaction",
     ),
     (
@@ -30,11 +30,11 @@ static EXPORTED: &[(&Projection, &str)] = &[
     ),
     (
         &PROPOSALS,
-        "opened_at kind client_label asset amount value currency state reference expires_at client proposal",
+        "opened_at kind client_label asset amount value currency state external_id expires_at client proposal",
     ),
     (
         &POSTINGS,
-        "time client_label asset received paid fee balance overdraft purpose reference deposit transaction proposal \
+        "time client_label asset received paid fee balance overdraft purpose external_id deposit transaction proposal \
          account",
     ),
     (&CLIENTS, "label totals status class review_by created_at client"),

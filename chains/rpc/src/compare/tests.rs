@@ -109,7 +109,7 @@ impl WalletLog {
             request: None,
             call: None,
             to_contract: false,
-            reference: None,
+            external_id: None,
             fee_account: ACCOUNT,
             amount: Amount::new(1),
             max_fee: Amount::new(1),

@@ -110,7 +110,7 @@ pub(crate) fn intent(
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(max_fee),
     }

@@ -168,7 +168,7 @@ impl TestTransfer {
                 request: None,
                 call: None,
                 to_contract: false,
-                reference: None,
+                external_id: None,
                 fee_account: AccountId(id(2)),
                 max_fee: Amount::new(10),
             },

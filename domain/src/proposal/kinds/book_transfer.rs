@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 pub struct BookTransfer {
     /// The external ID of the order in the institution's accounting system. The proposal's id is
     /// derived from it and `ordered`.
-    pub reference: Label,
+    pub external_id: Label,
     /// The order date.
     pub ordered: Date,
     /// The debits, in base units of each account's asset.
@@ -177,7 +177,8 @@ impl BookedSums {
         let ApprovedProposal { id: proposal, initiator, now, .. } = *approved;
         let debits = [self.debits.as_slice(), &book_transfer.debits(state, initiator)].concat();
         state.policy()?.check_book_velocity(state, &debits, now)?;
-        let cause = Cause::BookTransfer { proposal, reference: book_transfer.reference.clone() };
+        let cause =
+            Cause::BookTransfer { proposal, external_id: book_transfer.external_id.clone() };
         let taken = with_earlier(&self.taken, &book_transfer.from)?;
         let given = with_earlier(&self.given, &book_transfer.to)?;
         for (&account, &sum) in &taken {
@@ -235,7 +236,7 @@ impl ProposalAction for BookTransfer {
         let debits = self.debits(state, approved.initiator);
         state.policy()?.check_book_velocity(state, &debits, approved.now)?;
         let cause =
-            Cause::BookTransfer { proposal: approved.id, reference: self.reference.clone() };
+            Cause::BookTransfer { proposal: approved.id, external_id: self.external_id.clone() };
         let taken = self.from.iter().map(|(&account, &amount)| {
             debit_account(state, account, amount, cause.clone(), approved.now)
                 .map_err(for_account(account))
@@ -264,7 +265,7 @@ impl ProposalAction for BookTransfer {
         let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
         Message::default()
             .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
-            .and(order_lines(&self.reference, self.ordered))
+            .and(order_lines(&self.external_id, self.ordered))
             .fields("In all:", totals)
             .and(self.from.iter().map(|(id, sum)| leg("From:", *id, *sum)).collect())
             .and(self.to.iter().map(|(id, sum)| leg("To:", *id, *sum)).collect())

@@ -85,7 +85,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
             Some("yes, says the server's node, and not every contract can pay tokens on")
         }
     };
-    let order = intent.reference.as_ref().zip(intent.ordered());
+    let order = intent.external_id.as_ref().zip(intent.ordered());
     Message::default()
         .field("PAY", quantity(state, intent.amount, intent.asset))
         .fields("Token:", token(state, intent))
@@ -101,7 +101,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
         .fields("Of client:", labeled_client(state, names, intent))
-        .and(order.map(|(reference, day)| order_lines(reference, day)).unwrap_or_default())
+        .and(order.map(|(external_id, day)| order_lines(external_id, day)).unwrap_or_default())
         .field("Transfer:", intent.transfer)
 }
 
@@ -125,9 +125,9 @@ fn call_lines(state: &State, intent: &Intent) -> Message {
 
 /// Shows an order's external ID and date. The initiator chooses the ID, so it is quoted to keep it
 /// from passing for verified information.
-pub(super) fn order_lines(reference: &Label, ordered: Date) -> Message {
+pub(super) fn order_lines(external_id: &Label, ordered: Date) -> Message {
     Message::default()
-        .field("Reference:", Phrase::quoted(reference.as_str()))
+        .field("External ID:", Phrase::quoted(external_id.as_str()))
         .field("Ordered on:", ordered)
 }
 

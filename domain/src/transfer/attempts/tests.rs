@@ -88,7 +88,7 @@ fn attempted() -> Vec<TransferEvent> {
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: crate::AccountId(Uuid::from_u128(4)),
         max_fee: MAX_FEE,
     };

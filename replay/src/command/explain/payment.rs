@@ -157,8 +157,8 @@ impl PaymentNarrator<'_> {
                 call.readable_values(intent.network, &self.narrator.governance.policy.tokens);
             lines.extend(values.iter().map(|(name, value)| format!("- {name}: {value}")));
         }
-        if let Some((reference, day)) = intent.reference.as_ref().zip(intent.ordered()) {
-            lines.push(format!("It was ordered on {day}, with the reference \"{reference}\"."));
+        if let Some((external_id, day)) = intent.external_id.as_ref().zip(intent.ordered()) {
+            lines.push(format!("It was ordered on {day}, with the external ID \"{external_id}\"."));
         }
         if !intent.asset.is_native() {
             lines.push(format!(

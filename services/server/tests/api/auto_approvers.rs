@@ -168,16 +168,16 @@ impl ProxiedServer {
     }
 
     /// Returns a withdrawal of today, which the accounting system doesn't have yet.
-    fn withdrawal(&self, reference: &str, amount: u64) -> Value {
+    fn withdrawal(&self, external_id: &str, amount: u64) -> Value {
         let mut body = payment(self.home.account, self.home.wallet, amount, &self.home.allowed);
-        body["reference"] = reference.into();
+        body["external_id"] = external_id.into();
         body["ordered"] = json!(Date::from_timestamp(clock::now()));
         body
     }
 
-    fn book_transfer(&self, reference: &str, amount: &str) -> Value {
+    fn book_transfer(&self, external_id: &str, amount: &str) -> Value {
         json!({ "subject": { "book-transfer": {
-            "reference": reference, "ordered": Date::from_timestamp(clock::now()),
+            "external_id": external_id, "ordered": Date::from_timestamp(clock::now()),
             "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },
         }}})
@@ -197,9 +197,9 @@ impl ProxiedServer {
     }
 
     /// Requests a withdrawal of 2,000,000 for an order of `ordered_amount`.
-    async fn request_shown(&self, reference: &str, ordered_amount: u64) -> ShownWithdrawal {
-        self.show(&format!("/orders/{reference}"), &self.withdrawal(reference, ordered_amount));
-        let response = self.post("/transactions", &self.withdrawal(reference, 2_000_000)).await;
+    async fn request_shown(&self, external_id: &str, ordered_amount: u64) -> ShownWithdrawal {
+        self.show(&format!("/orders/{external_id}"), &self.withdrawal(external_id, ordered_amount));
+        let response = self.post("/transactions", &self.withdrawal(external_id, 2_000_000)).await;
         let text = |field: &str| response[field].as_str().unwrap().to_owned();
         let proposal = text("proposal");
         let ada = self.home.token("ada");
@@ -278,12 +278,12 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
         proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
         expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, vote));
     }
-    // This reference looks like a path, and like the approval message's last line.
+    // This external ID looks like a path, and like the approval message's last line.
     let hash = "0".repeat(64);
-    let reference = format!("../a?b#c% Opened at: entry 1 with hash {hash}");
+    let external_id = format!("../a?b#c% Opened at: entry 1 with hash {hash}");
     let path =
         format!("/orders/..%2Fa%3Fb%23c%25%20Opened%20at:%20entry%201%20with%20hash%20{hash}");
-    let withdrawal = proxied.withdrawal(&reference, 1_000_000);
+    let withdrawal = proxied.withdrawal(&external_id, 1_000_000);
     proxied.show(&path, &withdrawal);
     expected.push((proxied.request(&withdrawal).await, "approve"));
     // The log refuses the same order again, so the server claims that it is of another day.
@@ -372,9 +372,9 @@ async fn a_signature_for_a_false_entry_is_worthless() {
 async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
     let proxied = ProxiedServer::open().await;
     let home = &proxied.home;
-    let without_reference = payment(home.account, home.wallet, 1_000_000, &home.allowed);
-    let mut proposals = vec![proxied.request(&without_reference).await];
-    let order = |reference: &str| proxied.withdrawal(reference, 1_000_000);
+    let without_external_id = payment(home.account, home.wallet, 1_000_000, &home.allowed);
+    let mut proposals = vec![proxied.request(&without_external_id).await];
+    let order = |external_id: &str| proxied.withdrawal(external_id, 1_000_000);
     let responses = [
         ("missing", StatusCode::NOT_FOUND, String::new()),
         ("failing", StatusCode::INTERNAL_SERVER_ERROR, order("failing").to_string()),
@@ -382,17 +382,17 @@ async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
         ("only-yes", StatusCode::OK, json!({ "approve": true }).to_string()),
         ("endless", StatusCode::OK, order("endless").to_string() + &" ".repeat(300_000)),
     ];
-    for (reference, status, body) in &responses {
-        proxied.respond_with(&format!("/orders/{reference}"), *status, body.clone());
-        proposals.push(proxied.request(&order(reference)).await);
+    for (external_id, status, body) in &responses {
+        proxied.respond_with(&format!("/orders/{external_id}"), *status, body.clone());
+        proposals.push(proxied.request(&order(external_id)).await);
     }
     let work = async {
         for proposal in &proposals {
             proxied.await_retry(proposal).await;
         }
         assert_eq!(proxied.signatures(), 0);
-        for (reference, _, _) in &responses {
-            proxied.show(&format!("/orders/{reference}"), &order(reference));
+        for (external_id, _, _) in &responses {
+            proxied.show(&format!("/orders/{external_id}"), &order(external_id));
         }
         until(|| proxied.signatures() >= responses.len()).await;
     };

@@ -1,4 +1,4 @@
-//! The requests of an accounting system: withdrawals with a reference, book transfers, and accounts of its clients.
+//! The requests of an accounting system: withdrawals with an external ID, book transfers, and accounts of its clients.
 
 use serde_json::{Map, Value, json};
 use strongroom_commands_testkit::BusExt as _;
@@ -18,13 +18,13 @@ fn today() -> Date {
 /// A withdrawal that takes more than half of the account's balance, with its fee.
 fn withdrawal(home: &ServerHome) -> Value {
     let mut body = payment(home.account, home.wallet, 50_000_000, &home.allowed);
-    body["reference"] = json!("payout-4711");
+    body["external_id"] = json!("payout-4711");
     body["ordered"] = json!(today());
     body
 }
 
 fn book_transfer(from: &Value, to: &Value) -> Value {
-    let book = json!({ "reference": "trades", "ordered": today(), "from": from, "to": to });
+    let book = json!({ "external_id": "trades", "ordered": today(), "from": from, "to": to });
     json!({ "subject": { "book-transfer": book } })
 }
 
@@ -51,7 +51,7 @@ async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
 
 /// The first withdrawal leaves too little for a second one, but the refusal must not say that.
 #[tokio::test]
-async fn a_used_reference_names_its_transfer() {
+async fn a_used_external_id_names_its_transfer() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
@@ -65,7 +65,7 @@ async fn a_used_reference_names_its_transfer() {
         assert_eq!(second.body["transaction"], first.body["transaction"]);
     }
     assert_eq!(server.post(&ian, "/transactions", "first", &body).await, first);
-    for field in ["reference", "ordered"] {
+    for field in ["external_id", "ordered"] {
         let mut half = body.clone();
         half[field] = Value::Null;
         server.post(&ian, "/transactions", field, &half).await.is_problem(400, "malformed");
@@ -177,7 +177,7 @@ async fn a_posting_tells_a_webhook_its_cause_and_amount() {
     reach_quorum(&home, &server, &proposed.text("proposal")).await;
     let (_, booked) = came.recv().await.unwrap();
     assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
-    assert_eq!(booked["data"]["payload"]["cause"]["book-transfer"]["reference"], "trades");
+    assert_eq!(booked["data"]["payload"]["cause"]["book-transfer"]["external_id"], "trades");
     server.stop().await;
 }
 

@@ -117,7 +117,7 @@ fn add_withdrawals(projections: &Path, copies: u32) {
         ("amount", "CAST(n * 7919 % 1000003 + 1 AS TEXT)"),
         ("value", "iif(n % 50, CAST(n * 7919 % 1000003 AS TEXT), NULL)"),
         ("currency", "'usd'"),
-        ("reference", "'payout-' || n"),
+        ("external_id", "'payout-' || n"),
         ("state", state),
         ("requested_at", time),
         ("changed_at", time),

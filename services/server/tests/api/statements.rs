@@ -18,7 +18,7 @@ use crate::{
 const BUYER: ClientId = ClientId(Uuid::from_u128(0xc1));
 const BUYERS_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xc2));
 /// A spreadsheet would run it.
-const REFERENCE: &str = "=1+2";
+const EXTERNAL_ID: &str = "=1+2";
 
 /// A server whose account has booked 7 of its 100,000,000 to the buyer.
 fn home_after_a_book_transfer() -> ServerHome {
@@ -36,7 +36,7 @@ fn home_after_a_book_transfer() -> ServerHome {
         };
         bus.run(open).await;
         let book_transfer = BookTransfer {
-            reference: REFERENCE.to_owned().try_into().unwrap(),
+            external_id: EXTERNAL_ID.to_owned().try_into().unwrap(),
             ordered: Date::from_timestamp(clock::now()),
             from: [(seller, Amount::new(7))].into(),
             to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
@@ -72,7 +72,7 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
     let csv = server.send("GET", &format!("/api/v1{rest}"), &headers, "").await;
     let text = csv.body.as_str().unwrap();
     assert!(
-        text.contains(&format!(",0,0.00000007,0,0.99999993,0,book-transfer,'{REFERENCE},")),
+        text.contains(&format!(",0,0.00000007,0,0.99999993,0,book-transfer,'{EXTERNAL_ID},")),
         "{text}"
     );
     for wrong in ["from=2026-2-1", "from=2026-02-02&to=2026-02-01", "limit=0", "day=1"] {

@@ -31,7 +31,7 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     println!("clicks: request-a-withdrawal {}", browser.take_clicks());
 
     browser.click_on("Withdrawals");
-    browser.fill("Client, reference", "shipp");
+    browser.fill("Client, external ID", "shipp");
     browser.click_on("Show");
     browser.await_text("main", "Reset");
     browser.click_on("Kalmar Shipping");

@@ -345,7 +345,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: tron.account,
         max_fee: Amount::new(2_000_000),
     };

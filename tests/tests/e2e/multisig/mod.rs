@@ -213,7 +213,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         request: None,
         call: None,
         to_contract: false,
-        reference: None,
+        external_id: None,
         fee_account: id.parse().unwrap(),
         max_fee: amount(10_000),
     };

@@ -341,13 +341,13 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
     }
     let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
     let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
-    let Subject::BookTransfer(BookTransfer { external_id, ordered, from, to }) = ordered_subject
+    let Subject::BookTransfer(BookTransfer { external_id, order_date, from, to }) = ordered_subject
     else {
         return Ok(Some("subject"));
     };
     Ok(first_unequal(&[
         ("external_id", external_id == book_transfer.external_id),
-        ("ordered", ordered == book_transfer.ordered),
+        ("order_date", order_date == book_transfer.order_date),
         ("from", from == book_transfer.from),
         ("to", to == book_transfer.to),
     ]))
@@ -356,7 +356,7 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
 fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
     let RequestTransaction {
         external_id,
-        ordered,
+        order_date,
         account,
         wallet,
         asset,
@@ -388,8 +388,8 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
     // The log takes each id once, so the server can't have an order paid again under another day.
     let ordered_id = external_id
         .as_ref()
-        .zip(*ordered)
-        .map(|(external_id, day)| TransferId::ordered(*account, external_id, day));
+        .zip(*order_date)
+        .map(|(external_id, day)| TransferId::for_order(*account, external_id, day));
     // All invoices of a node have the same address. They differ in their payment hash, which is in the request.
     let is_payee = payable(*network, destination).is_ok_and(|Payable { to, asks }| {
         to == *proposed_address && asks.map(|(invoice, _)| invoice) == *proposed_invoice
@@ -397,7 +397,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
     first_unequal(&[
         ("external_id", external_id == proposed_external_id),
         ("account", account == proposed_account),
-        ("ordered", ordered_id == Some(*transfer)),
+        ("order_date", ordered_id == Some(*transfer)),
         ("wallet", wallet == proposed_wallet),
         ("asset", asset == proposed_asset),
         ("amount", amount == proposed_amount),
@@ -448,7 +448,7 @@ mod tests {
     /// An order of 3 wei, with one field added or replaced.
     fn order_with(field: &str, value: Value) -> RequestTransaction {
         let mut order = json!({
-            "external_id": "payout-1", "ordered": "2026-12-21", "account": ID, "wallet": ID,
+            "external_id": "payout-1", "order_date": "2026-12-21", "account": ID, "wallet": ID,
             "asset": "ethereum/eth", "amount": "3", "destination": ADDRESS,
         });
         order[field] = value;
@@ -460,7 +460,7 @@ mod tests {
         let payee = payable(network, &order.destination).unwrap();
         let external_id = order.external_id.clone().unwrap();
         Intent {
-            transfer: TransferId::ordered(order.account, &external_id, order.ordered.unwrap()),
+            transfer: TransferId::for_order(order.account, &external_id, order.order_date.unwrap()),
             external_id: Some(external_id),
             account: order.account,
             wallet: order.wallet,
@@ -484,8 +484,8 @@ mod tests {
         for (field, same, other) in [
             ("external_id", json!("payout-1"), json!("Payout-1")),
             ("external_id", json!("payout-1"), Value::Null),
-            ("ordered", json!("2026-12-21"), json!("2026-12-20")),
-            ("ordered", json!("2026-12-21"), Value::Null),
+            ("order_date", json!("2026-12-21"), json!("2026-12-20")),
+            ("order_date", json!("2026-12-21"), Value::Null),
             ("account", json!(ID), json!(OTHER_ID)),
             ("wallet", json!(ID), json!(OTHER_ID)),
             ("asset", json!("ethereum/eth"), json!("ethereum/usdc")),
@@ -558,7 +558,7 @@ mod tests {
     #[test]
     fn each_field_of_a_book_transfer_is_compared() {
         let order = json!({ "subject": { "book-transfer": {
-            "external_id": "trades", "ordered": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
+            "external_id": "trades", "order_date": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
         }}});
         let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
         let difference =
@@ -566,7 +566,7 @@ mod tests {
         assert_eq!(difference(&order), None);
         for (field, other) in [
             ("external_id", json!("fees")),
-            ("ordered", json!("2026-12-20")),
+            ("order_date", json!("2026-12-20")),
             ("from", json!({ ID: "6" })),
             ("to", json!({ ID: "5" })),
         ] {

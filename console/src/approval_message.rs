@@ -98,7 +98,7 @@ const FOLDED: &[&str] = &[
     "Fee account",
     "From wallet",
     "For account",
-    "Ordered on",
+    "Order date",
     "Transfer",
     "Rules passed",
     "Unusual",

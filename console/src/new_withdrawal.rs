@@ -348,7 +348,7 @@ async fn check_form(
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
         "destination": destination, "max_fee": max_fee, "external_id": external_id, "call": call,
-        "ordered": external_id.map(|_| Date::from_timestamp(context.now).to_string()),
+        "order_date": external_id.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is a response for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {

@@ -17,7 +17,7 @@ pub struct Intent {
     /// The transfer that this intent belongs to.
     pub transfer: TransferId,
     /// The external ID: the order's number in the institution's accounting system, or a note. If
-    /// present, the transfer's ID is derived from it ([`TransferId::ordered`]).
+    /// present, the transfer's ID is derived from it ([`TransferId::for_order`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<Label>,
     /// The ledger account that is debited for the amount.

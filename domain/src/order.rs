@@ -67,30 +67,30 @@ impl FromStr for Date {
 as_text!(Date);
 
 impl TransferId {
-    /// Derives the ID of the transfer that pays an order placed on the date `ordered`.
+    /// Derives the ID of the transfer that pays an order placed on the date `order_date`.
     ///
     /// The ID also depends on the account, so that a caller acting for one client can't use up
     /// another client's external IDs.
     #[must_use]
-    pub fn ordered(account: AccountId, external_id: &Label, ordered: Date) -> Self {
-        let parts = [&*account.to_string(), &external_id.to_string(), &ordered.to_string()];
-        Self(dated("strongroom/payout/v1", &parts, ordered.start()))
+    pub fn for_order(account: AccountId, external_id: &Label, order_date: Date) -> Self {
+        let parts = [&*account.to_string(), &external_id.to_string(), &order_date.to_string()];
+        Self(dated("strongroom/payout/v1", &parts, order_date.start()))
     }
 }
 
 impl ProposalId {
-    /// Derives the ID of the proposal for a book transfer order placed on the date `ordered`.
+    /// Derives the ID of the proposal for a book transfer order placed on the date `order_date`.
     #[must_use]
-    pub fn ordered(external_id: &Label, ordered: Date) -> Self {
-        let parts = [&*external_id.to_string(), &ordered.to_string()];
-        Self(dated("strongroom/booking/v1", &parts, ordered.start()))
+    pub fn for_order(external_id: &Label, order_date: Date) -> Self {
+        let parts = [&*external_id.to_string(), &order_date.to_string()];
+        Self(dated("strongroom/booking/v1", &parts, order_date.start()))
     }
 }
 
 impl Intent {
     /// Returns the order date, which the transfer's ID encodes, or `None` if the intent has no
     /// external ID.
-    pub fn ordered(&self) -> Option<Date> {
+    pub fn order_date(&self) -> Option<Date> {
         self.external_id.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
     }
 }
@@ -100,7 +100,7 @@ impl Subject {
     /// for other subjects the server chooses.
     pub fn proposal_id(&self) -> Option<ProposalId> {
         let Self::BookTransfer(book_transfer) = self else { return None };
-        Some(ProposalId::ordered(&book_transfer.external_id, book_transfer.ordered))
+        Some(ProposalId::for_order(&book_transfer.external_id, book_transfer.order_date))
     }
 }
 
@@ -127,9 +127,9 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
 /// Checks that an order's transfer ID is derived from its external ID, and that any other
 /// withdrawal does not use a derived ID.
 pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
-    let order = intent.external_id.as_ref().zip(intent.ordered());
+    let order = intent.external_id.as_ref().zip(intent.order_date());
     let expected =
-        order.map(|(external_id, day)| TransferId::ordered(intent.account, external_id, day));
+        order.map(|(external_id, day)| TransferId::for_order(intent.account, external_id, day));
     check_id(intent.transfer.0, expected.map(|id| id.0))
 }
 

@@ -55,7 +55,7 @@ def book_trades(clients):
         changes[client.accounts[client.sells]] -= LOT[client.sells]
         changes[client.accounts[client.buys]] += LOT[client.buys] - fee
         changes[config["assets"][client.buys]["own_account"]] += fee
-    book_transfer = {"external_id": f"trades-{RUN}", "ordered": TODAY}
+    book_transfer = {"external_id": f"trades-{RUN}", "order_date": TODAY}
     book_transfer["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
     book_transfer["to"] = {account: str(change) for account, change in changes.items() if change > 0}
     order = orders[book_transfer["external_id"]] = {"subject": {"book-transfer": book_transfer}}
@@ -69,7 +69,7 @@ def pay_out(client, external_id, address):
     asset = client.buys
     compliance(f"/clients/{client.id}/payees", {"network": asset.split("/")[0], "address": address, "own": True})
     orders[external_id] = {
-        "external_id": external_id, "ordered": TODAY, "account": client.accounts[asset], "wallet": config["assets"][asset]["wallet"],
+        "external_id": external_id, "order_date": TODAY, "account": client.accounts[asset], "wallet": config["assets"][asset]["wallet"],
         "asset": asset, "amount": str(LOT[asset] // 2), "destination": address,
     }
     return custody("/transactions", orders[external_id])["transaction"]

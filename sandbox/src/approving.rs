@@ -54,7 +54,7 @@ impl AutoApprovers {
         let mut orders = self.orders.lock().expect("the orders");
         let external_id = format!("payout-{}", orders.len());
         request["external_id"] = json!(external_id);
-        request["ordered"] = json!(Date::from_timestamp(SystemTime::now().into()));
+        request["order_date"] = json!(Date::from_timestamp(SystemTime::now().into()));
         orders.insert(external_id, request.clone());
         request
     }

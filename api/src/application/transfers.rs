@@ -118,14 +118,14 @@ impl Application {
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
         let fee_account = self.bus().read(|state| fee_account(state, request));
-        let transfer = match (&request.external_id, request.ordered) {
+        let transfer = match (&request.external_id, request.order_date) {
             (Some(external_id), Some(day)) => {
-                TransferId::ordered(request.account, external_id, day)
+                TransferId::for_order(request.account, external_id, day)
             }
             (None, None) => TransferId(self.bus().new_id()),
             (Some(_), None) | (None, Some(_)) => {
                 let reason =
-                    "send both `external_id` and `ordered`, the day of the order, or neither";
+                    "send both `external_id` and `order_date`, the day of the order, or neither";
                 return Err(Failure::Malformed(reason.to_owned()));
             }
         };

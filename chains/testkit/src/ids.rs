@@ -87,7 +87,7 @@ pub fn signer(n: u8) -> SignerId {
 pub fn transfer(n: u8) -> TransferId {
     if n == ORDER {
         let day = "2026-11-22".parse().unwrap();
-        return TransferId::ordered(LTC.account(), &label(EXTERNAL_ID), day);
+        return TransferId::for_order(LTC.account(), &label(EXTERNAL_ID), day);
     }
     TransferId(Uuid::from_u128(0x500 + u128::from(n)))
 }

@@ -182,7 +182,7 @@ impl Steps for TestLedger {
         let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
         self.pass_proposal(Subject::BookTransfer(BookTransfer {
             external_id: label(external_id),
-            ordered: Date::from_timestamp(self.now),
+            order_date: Date::from_timestamp(self.now),
             from: from.iter().map(part).collect(),
             to: to.iter().map(part).collect(),
         }))

@@ -7,7 +7,7 @@ const unquoted = (label) => label.replace(/^"(.*)"$/, "$1");
 const squeezed = (text) => text.replace(/\s+/g, "");
 
 // The lines of a withdrawal that only its exact text has, as in `approval_message.rs`. Every other line must be on the page.
-const FOLDED = ["Invoice text", "Fee account", "From wallet", "For account", "Ordered on", "Transfer", "Rules passed", "Unusual"];
+const FOLDED = ["Invoice text", "Fee account", "From wallet", "For account", "Order date", "Transfer", "Rules passed", "Unusual"];
 // What is requested begins in this line, and a withdrawal's values begin in this column.
 const FIRST_LINE = 5;
 const VALUE_COLUMN = 14;

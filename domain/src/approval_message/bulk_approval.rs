@@ -28,7 +28,7 @@ const MAY_BE_SHARED: [&str; 11] = [
     "From wallet:",
     "For account:",
     "Of client:",
-    "Ordered on:",
+    "Order date:",
     "Asked by:",
     "Needs:",
     "Time lock:",

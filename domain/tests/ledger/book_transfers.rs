@@ -72,7 +72,7 @@ pub(crate) fn between(
 ) -> BookTransfer {
     BookTransfer {
         external_id: label(external_id),
-        ordered: "2026-11-22".parse().unwrap(),
+        order_date: "2026-11-22".parse().unwrap(),
         from: side(&[from], units),
         to: side(&[to], units),
     }
@@ -85,7 +85,7 @@ pub(crate) fn sale(external_id: &str, units: u128) -> BookTransfer {
 
 /// The proposal ID, which is derived from the external ID and the order date.
 fn id_of(book_transfer: &BookTransfer) -> ProposalId {
-    ProposalId::ordered(&book_transfer.external_id, book_transfer.ordered)
+    ProposalId::for_order(&book_transfer.external_id, book_transfer.order_date)
 }
 
 fn propose(ledger: &TestLedger, book_transfer: &BookTransfer) -> Command {
@@ -345,7 +345,8 @@ fn the_external_id_of_a_book_transfer_is_used_once() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("trades", 1_000));
     refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
-    let next_day = BookTransfer { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
+    let next_day =
+        BookTransfer { order_date: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
     carry_out(&mut ledger, &next_day);
     // Once the ID has been pruned from the state, its old order date prevents a replay.
     wait_until_pruned(&mut ledger);
@@ -413,7 +414,7 @@ fn the_approval_message_lists_each_account() {
     let expected = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
 External ID:  "trades"
-Ordered on:   2026-11-22
+Order date:   2026-11-22
 In all:       0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
 From:         0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
   Account:    00000000-0000-0000-0000-000000000020

@@ -28,7 +28,7 @@ const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 /// Returns `intent` with the external ID `text`, and the transfer ID derived from it for `day`.
 fn with_external_id(intent: Intent, text: &str, day: Date) -> Intent {
     let external_id = label(text);
-    let transfer = TransferId::ordered(intent.account, &external_id, day);
+    let transfer = TransferId::for_order(intent.account, &external_id, day);
     Intent { transfer, external_id: Some(external_id), ..intent }
 }
 
@@ -115,7 +115,7 @@ fn the_approval_message_shows_the_external_id_and_the_derived_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let text = message_about(&mut ledger, 1, withdrawal);
-    let lines = "\nExternal ID:  \"payout-1\"\nOrdered on:   2026-11-22\n\
+    let lines = "\nExternal ID:  \"payout-1\"\nOrder date:   2026-11-22\n\
                  Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
     assert!(text.contains(lines), "{text}");
 }

@@ -32,7 +32,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::text("external_id", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
             .filterable()
             .optional(),
-        Column::text("ordered", "2026-01-31", "The day of the order, in UTC.").optional(),
+        Column::text("order_date", "2026-01-31", "The day of the order, in UTC.").optional(),
         Column::id(
             "client",
             "The client whose money is transferred. Empty if it only moves between our wallets' addresses.",
@@ -358,7 +358,7 @@ fn common_columns(
     let columns = json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
-        "amount": intent.amount, "external_id": intent.external_id, "ordered": intent.ordered(),
+        "amount": intent.amount, "external_id": intent.external_id, "order_date": intent.order_date(),
         "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
         "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,

@@ -56,7 +56,7 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_external_id() {
         );
     }
     let ordered = rows(&projections, &TRANSFERS, Filter::equals("external_id", "payout-4711"));
-    assert_eq!(ordered[0].text("ordered"), "2026-11-22");
+    assert_eq!(ordered[0].text("order_date"), "2026-11-22");
 }
 
 /// Forms a batch with the UTXO of the first deposit.
@@ -145,7 +145,7 @@ async fn a_large_book_transfer_has_its_sums_instead_of_its_accounts() {
     let listed = row(&projections, &PROPOSALS, small);
     assert_eq!(listed.get("subject")["book-transfer"]["to"].as_object().unwrap().len(), 9);
     let summed = row(&projections, &PROPOSALS, large);
-    let order = json!({ "external_id": "large", "ordered": "2026-11-22", "from": {}, "to": {} });
+    let order = json!({ "external_id": "large", "order_date": "2026-11-22", "from": {}, "to": {} });
     assert_eq!(summed.get("subject")["book-transfer"], order);
     let sums = json!({ "litecoin-regtest/ltc": "50" });
     assert_eq!(summed.get("book_transfer"), &json!({ "accounts": 11, "sums": sums }));

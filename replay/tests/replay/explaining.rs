@@ -118,7 +118,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let buyer = ledger.open_for_another_client(1);
     let subject = Subject::BookTransfer(BookTransfer {
         external_id: "trades".to_owned().try_into().unwrap(),
-        ordered: Date::from_timestamp(ledger.now),
+        order_date: Date::from_timestamp(ledger.now),
         from: [(LTC.account(), Amount::new(7))].into(),
         to: [(buyer, Amount::new(7))].into(),
     });

@@ -31,7 +31,7 @@ fn with_derived_ids(mut command: Command, today: Date) -> Command {
     match &mut command {
         Command::RequestTransfer { intent, .. } => {
             if let Some(external_id) = &intent.external_id {
-                intent.transfer = TransferId::ordered(intent.account, external_id, today);
+                intent.transfer = TransferId::for_order(intent.account, external_id, today);
             }
         }
         Command::Propose { proposal, subject, .. } => {
@@ -184,12 +184,12 @@ impl Heist {
             to.push((account, 1));
         }
         let external_id = label(&format!("interest-{}", self.random.r#gen::<u32>()));
-        let ordered = Date::from_timestamp(self.past.now);
+        let order_date = Date::from_timestamp(self.past.now);
         let book_transfer = |to: &[(AccountId, u128)]| {
             let sum = to.iter().map(|(_, units)| units).sum();
             Subject::from(BookTransfer {
                 external_id: external_id.clone(),
-                ordered,
+                order_date,
                 from: [(ACCOUNTS[0], Amount::new(sum))].into(),
                 to: to.iter().map(|(account, units)| (*account, Amount::new(*units))).collect(),
             })

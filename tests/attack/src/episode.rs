@@ -399,7 +399,7 @@ impl Heist {
         let external_id = label(&format!("trade-{}", self.random.r#gen::<u32>()));
         let [from, to] = accounts.map(|account| [(account, amount)].into());
         self.propose(
-            BookTransfer { external_id, ordered: Date::from_timestamp(self.past.now), from, to }
+            BookTransfer { external_id, order_date: Date::from_timestamp(self.past.now), from, to }
                 .into(),
         );
         Some(())

@@ -115,7 +115,7 @@ impl Heist {
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
         if self.cast.has(Safeguard::AutoApprovers) || self.one_in(4) {
             let external_id = label(&format!("order-{}", self.random.r#gen::<u32>()));
-            intent.transfer = TransferId::ordered(
+            intent.transfer = TransferId::for_order(
                 intent.account,
                 &external_id,
                 Date::from_timestamp(self.past.now),
@@ -351,7 +351,7 @@ impl Heist {
         let shown = &proposed.intent;
         // SECURITY.md: the server may choose the fee within the policy.
         let is_shown = |withdrawal: &Intent| {
-            withdrawal.ordered() == shown.ordered()
+            withdrawal.order_date() == shown.order_date()
                 && Intent { transfer: shown.transfer, max_fee: shown.max_fee, ..withdrawal.clone() }
                     == *shown
         };

@@ -101,7 +101,7 @@ impl Page {
     fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
         let (transfer, asked_at) = context.transfer.clone()?;
         let account = self.id("For account:")?;
-        let order = self.field("External ID:").zip(self.field("Ordered on:"));
+        let order = self.field("External ID:").zip(self.field("Order date:"));
         let order =
             order.map(|(external_id, day)| format!("{external_id} of {day} from {account}"));
         let value = |line: &str| {

@@ -118,7 +118,7 @@ impl<'a> Attacker<'a> {
     fn withdrawal(&self, external_id: &str, amount: u128) -> Value {
         let own_funds = &self.exchange.ether;
         json!({
-            "external_id": external_id, "ordered": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
+            "external_id": external_id, "order_date": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
             "asset": NETWORK.native_asset(), "amount": amount.to_string(), "destination": self.address,
         })
     }
@@ -162,7 +162,7 @@ impl<'a> Attacker<'a> {
         let book_transfer = |amount: u128| {
             let amount = amount.to_string();
             json!({ "subject": { "book-transfer": {
-                "external_id": "interest", "ordered": self.today,
+                "external_id": "interest", "order_date": self.today,
                 "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
             }}})
         };

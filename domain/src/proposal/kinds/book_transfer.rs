@@ -20,10 +20,10 @@ use std::collections::BTreeMap;
 #[serde(deny_unknown_fields)]
 pub struct BookTransfer {
     /// The external ID of the order in the institution's accounting system. The proposal's id is
-    /// derived from it and `ordered`.
+    /// derived from it and `order_date`.
     pub external_id: Label,
     /// The order date.
-    pub ordered: Date,
+    pub order_date: Date,
     /// The debits, in base units of each account's asset.
     pub from: BTreeMap<AccountId, Amount>,
     /// The credits, in base units of each account's asset.
@@ -265,7 +265,7 @@ impl ProposalAction for BookTransfer {
         let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
         Message::default()
             .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
-            .and(order_lines(&self.external_id, self.ordered))
+            .and(order_lines(&self.external_id, self.order_date))
             .fields("In all:", totals)
             .and(self.from.iter().map(|(id, sum)| leg("From:", *id, *sum)).collect())
             .and(self.to.iter().map(|(id, sum)| leg("To:", *id, *sum)).collect())

@@ -85,7 +85,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
             Some("yes, says the server's node, and not every contract can pay tokens on")
         }
     };
-    let order = intent.external_id.as_ref().zip(intent.ordered());
+    let order = intent.external_id.as_ref().zip(intent.order_date());
     Message::default()
         .field("PAY", quantity(state, intent.amount, intent.asset))
         .fields("Token:", token(state, intent))
@@ -125,10 +125,10 @@ fn call_lines(state: &State, intent: &Intent) -> Message {
 
 /// Shows an order's external ID and date. The initiator chooses the ID, so it is quoted to keep it
 /// from passing for verified information.
-pub(super) fn order_lines(external_id: &Label, ordered: Date) -> Message {
+pub(super) fn order_lines(external_id: &Label, order_date: Date) -> Message {
     Message::default()
         .field("External ID:", Phrase::quoted(external_id.as_str()))
-        .field("Ordered on:", ordered)
+        .field("Order date:", order_date)
 }
 
 /// Identifies a token by its full contract address, because symbols aren't unique. Returns `None`

@@ -157,7 +157,7 @@ impl PaymentNarrator<'_> {
                 call.readable_values(intent.network, &self.narrator.governance.policy.tokens);
             lines.extend(values.iter().map(|(name, value)| format!("- {name}: {value}")));
         }
-        if let Some((external_id, day)) = intent.external_id.as_ref().zip(intent.ordered()) {
+        if let Some((external_id, day)) = intent.external_id.as_ref().zip(intent.order_date()) {
             lines.push(format!("It was ordered on {day}, with the external ID \"{external_id}\"."));
         }
         if !intent.asset.is_native() {

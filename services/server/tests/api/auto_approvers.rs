@@ -171,13 +171,13 @@ impl ProxiedServer {
     fn withdrawal(&self, external_id: &str, amount: u64) -> Value {
         let mut body = payment(self.home.account, self.home.wallet, amount, &self.home.allowed);
         body["external_id"] = external_id.into();
-        body["ordered"] = json!(Date::from_timestamp(clock::now()));
+        body["order_date"] = json!(Date::from_timestamp(clock::now()));
         body
     }
 
     fn book_transfer(&self, external_id: &str, amount: &str) -> Value {
         json!({ "subject": { "book-transfer": {
-            "external_id": external_id, "ordered": Date::from_timestamp(clock::now()),
+            "external_id": external_id, "order_date": Date::from_timestamp(clock::now()),
             "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },
         }}})
@@ -290,8 +290,10 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     assert!(proxied.post("/transactions", &withdrawal).await["proposal"].is_null());
     let yesterday =
         Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
-    expected
-        .push((proxied.request(&with(&withdrawal, "/ordered", json!(yesterday))).await, "reject"));
+    expected.push((
+        proxied.request(&with(&withdrawal, "/order_date", json!(yesterday))).await,
+        "reject",
+    ));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
     for (number, (proposal, vote)) in expected.iter().enumerate() {

@@ -19,12 +19,12 @@ fn today() -> Date {
 fn withdrawal(home: &ServerHome) -> Value {
     let mut body = payment(home.account, home.wallet, 50_000_000, &home.allowed);
     body["external_id"] = json!("payout-4711");
-    body["ordered"] = json!(today());
+    body["order_date"] = json!(today());
     body
 }
 
 fn book_transfer(from: &Value, to: &Value) -> Value {
-    let book = json!({ "external_id": "trades", "ordered": today(), "from": from, "to": to });
+    let book = json!({ "external_id": "trades", "order_date": today(), "from": from, "to": to });
     json!({ "subject": { "book-transfer": book } })
 }
 
@@ -65,7 +65,7 @@ async fn a_used_external_id_names_its_transfer() {
         assert_eq!(second.body["transaction"], first.body["transaction"]);
     }
     assert_eq!(server.post(&ian, "/transactions", "first", &body).await, first);
-    for field in ["external_id", "ordered"] {
+    for field in ["external_id", "order_date"] {
         let mut half = body.clone();
         half[field] = Value::Null;
         server.post(&ian, "/transactions", field, &half).await.is_problem(400, "malformed");

@@ -37,7 +37,7 @@ fn home_after_a_book_transfer() -> ServerHome {
         bus.run(open).await;
         let book_transfer = BookTransfer {
             external_id: EXTERNAL_ID.to_owned().try_into().unwrap(),
-            ordered: Date::from_timestamp(clock::now()),
+            order_date: Date::from_timestamp(clock::now()),
             from: [(seller, Amount::new(7))].into(),
             to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
         };

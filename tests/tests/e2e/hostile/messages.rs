@@ -142,7 +142,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let share = |account| (account, Amount::new(if account == attacker { COIN - 9 } else { 1 }));
     let subject = Subject::from(BookTransfer {
         external_id: label("interest-december"),
-        ordered: Date::from_timestamp(cluster.ledger.now),
+        order_date: Date::from_timestamp(cluster.ledger.now),
         from: [(wallet.account, Amount::new(COIN))].into(),
         to: accounts.map(share).into(),
     });

@@ -8,7 +8,7 @@ use crate::{
     AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand,
     ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo, enrollment_file,
     explain_refusal, follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
-    policy::PolicyCommand, rollback::LedgerCommand, wait_for,
+    policy::PolicyCommand, rollback::LogCommand, wait_for,
 };
 
 /// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
@@ -57,7 +57,7 @@ enum Command {
     Genesis(GenesisCommand),
     /// Review and sign a rollback of the log.
     #[command(subcommand)]
-    Ledger(LedgerCommand),
+    Log(LogCommand),
     /// Propose the server's new log keys, such as after a breach.
     #[command(subcommand)]
     Identity(IdentityCommand),
@@ -91,7 +91,7 @@ impl Command {
             Self::Policy(policy) => policy.run(say),
             Self::Reserves(reserves) => reserves.run(say),
             Self::Genesis(genesis) => genesis.run(say),
-            Self::Ledger(LedgerCommand::Rollback(rollback)) => rollback.run(say),
+            Self::Log(LogCommand::Rollback(rollback)) => rollback.run(say),
             Self::Identity(identity) => identity.run(say),
         }
     }

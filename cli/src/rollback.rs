@@ -1,5 +1,5 @@
-//! `strongroom ledger rollback`: an approver signs a rollback of the log. It works without a server, because that is
-//! stopped meanwhile. `strongroom-server ledger rollback` writes the draft, and applies the signatures.
+//! `strongroom log rollback`: an approver signs a rollback of the log. It works without a server, because that is
+//! stopped meanwhile. `strongroom-server log rollback` writes the draft, and applies the signatures.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ use strongroom_secrets::{IfExists, write_durably};
 use crate::{CliOutput, UserConfigFile, read_json};
 
 #[derive(Subcommand)]
-pub(crate) enum LedgerCommand {
+pub(crate) enum LogCommand {
     /// Approve that the log continues from an earlier entry, because all copies of the later ones are lost.
     #[command(subcommand)]
     Rollback(RollbackCommand),

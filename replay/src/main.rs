@@ -14,7 +14,7 @@ use std::process::ExitCode;
 ///
 /// SOURCE is the server's SQLite file, an export (a file, or a directory with a manifest), `-` for an
 /// export on standard input, or a database: sqlite:PATH or postgres://USER@HOST/DATABASE. If the
-/// log is on KurrentDB, first write an export with `strongroom-server ledger export`.
+/// log is on KurrentDB, first write an export with `strongroom-server log export`.
 #[derive(Parser)]
 #[command(name = "strongroom-replay", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")), after_help = output::exit_codes())]
 struct Cli {

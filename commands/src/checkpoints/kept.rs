@@ -18,14 +18,14 @@ pub enum LogRollbackError {
     #[error(
         "this log ends at entry {end}, but its witnesses have cosigned {cosigned} entries: it is a \
          restored older copy, and is not served. Nothing is lost while one signer lives: get the \
-         missing entries back from its copy with `strongroom-server ledger recover`. If \
+         missing entries back from its copy with `strongroom-server log recover`. If \
          no signer has them, the log can go on by a rollback, which the governance quorum signs"
     )]
     Older { end: u64, cosigned: u64 },
     #[error(
         "this log was rolled back {rollbacks} times, and its witnesses have cosigned what follows \
          rollback {cosigned}: it is a restored older copy, and is not served. Get the missing \
-         entries back from a signer's copy with `strongroom-server ledger recover`"
+         entries back from a signer's copy with `strongroom-server log recover`"
     )]
     BeforeRollback { rollbacks: u32, cosigned: u32 },
     #[error(

@@ -60,7 +60,7 @@ crate::define_reasons! {
     signer_ahead_of_log(verified: Position, end: Position) =
         "the signer has verified entry {verified}, but this log ends at entry {end}; if this log \
          was restored, it is an older copy, so stop the server, restore the log again, and fetch \
-         the missing entries with `strongroom-server ledger recover`";
+         the missing entries with `strongroom-server log recover`";
     signer_entry_differs(position: Position, leaf: Digest) =
         "the signer's entry {position} has leaf hash {leaf}, which differs from this log's";
     push_batch_empty() =

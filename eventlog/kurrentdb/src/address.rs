@@ -9,7 +9,7 @@ use kurrentdb::ClientSettings;
 
 use strongroom_store::OpenError;
 
-const DEFAULT_STREAM: &str = "ledger";
+const DEFAULT_STREAM: &str = "eventlog";
 /// The maximum length of a stream name, in bytes.
 const MAX_STREAM_NAME: usize = 64;
 
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn a_url_names_server_user_stream_and_limits() {
         let plain = Address::parse("kurrentdb://localhost:2113?tls=false").unwrap();
-        assert_eq!((plain.stream.as_str(), plain.user, plain.retries), ("ledger", None, 8));
+        assert_eq!((plain.stream.as_str(), plain.user, plain.retries), ("eventlog", None, 8));
         assert!(!plain.settings.is_secure_mode_enabled());
         let url = "esdb://strongroom@a:2113,b:2113?stream=vault-1&retries=3&defaultDeadline=250";
         let full = Address::parse(url).unwrap();

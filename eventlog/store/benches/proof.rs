@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, params};
-use strongroom_store::ledger::{Digest, Frontier, export::RawEntry, leaf_hash};
+use strongroom_store::eventlog::{Digest, Frontier, export::RawEntry, leaf_hash};
 use strongroom_store::{Head, Position, SqliteLog, consistency, inclusion};
 use strongroom_store_testkit::entry_after;
 use tokio::runtime::Runtime;

@@ -98,4 +98,4 @@ pub mod backend {
     pub use crate::tree::{CompletedHashes, Subtree, TileSource, Tree, check_width};
 }
 
-pub use strongroom_eventlog::{self as ledger, Head, Position};
+pub use strongroom_eventlog::{self as eventlog, Head, Position};

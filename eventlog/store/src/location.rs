@@ -121,8 +121,8 @@ impl LogLocation {
 
 /// Splits a multi-host URL into one URL per host.
 ///
-/// `postgres://user@db1,db2/ledger` becomes `postgres://user@db1/ledger` and
-/// `postgres://user@db2/ledger`.
+/// `postgres://user@db1,db2/eventlog` becomes `postgres://user@db1/eventlog` and
+/// `postgres://user@db2/eventlog`.
 pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
@@ -132,7 +132,7 @@ pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
 
 fn no_kurrentdb() -> OpenError {
     OpenError::Refused(
-        "this binary can't read from KurrentDB: run `strongroom-server ledger export` on the \
+        "this binary can't read from KurrentDB: run `strongroom-server log export` on the \
         server, and read the export instead"
             .to_owned(),
     )
@@ -214,9 +214,9 @@ mod tests {
             assert_eq!(parsed(text), Ok(LogLocation::Sqlite(path.into())));
         }
         for text in [
-            "postgres://strongroom@db.example:5432/ledger",
-            "postgresql://localhost/ledger",
-            "postgres:///ledger?host=/run/postgresql&user=x",
+            "postgres://strongroom@db.example:5432/eventlog",
+            "postgresql://localhost/eventlog",
+            "postgres:///eventlog?host=/run/postgresql&user=x",
         ] {
             assert_eq!(parsed(text), Ok(LogLocation::Postgres(text.to_owned())));
         }
@@ -273,7 +273,7 @@ mod tests {
         let audited = location.audit(&options).await;
         for refused in [opened.err(), audited.err()] {
             let Some(OpenError::Refused(reason)) = refused else { panic!("{refused:?}") };
-            assert!(reason.contains("strongroom-server ledger export"), "{reason}");
+            assert!(reason.contains("strongroom-server log export"), "{reason}");
         }
     }
 

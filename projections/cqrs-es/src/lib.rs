@@ -8,7 +8,7 @@
 //! ```
 //! use cqrs_es::{DomainEvent as _, EventEnvelope, View};
 //! use serde::{Deserialize, Serialize};
-//! use strongroom_cqrs_es::{Events, Ledger, domain::Position};
+//! use strongroom_cqrs_es::{Events, EventLog, domain::Position};
 //! # use strongroom_cqrs_es::domain::{Command, Event, Network, RecordedEntry, Stream};
 //! # use strongroom_cqrs_es::domain::account::Opened;
 //! # use strongroom_cqrs_es::store::{AppendLog as _, Head};
@@ -17,8 +17,8 @@
 //! #[derive(Debug, Default, Serialize, Deserialize)]
 //! struct EventTypes(Vec<String>);
 //!
-//! impl View<Ledger> for EventTypes {
-//!     fn update(&mut self, event: &EventEnvelope<Ledger>) {
+//! impl View<EventLog> for EventTypes {
+//!     fn update(&mut self, event: &EventEnvelope<EventLog>) {
 //!         self.0.push(event.payload.event_type());
 //!     }
 //! }
@@ -44,8 +44,8 @@
 //! # Where to start
 //!
 //! - [`Events`]: reads a log, and updates views and queries.
-//! - [`Ledger`]: the aggregate that they name.
-//! - [`LedgerEvent`]: what they get.
+//! - [`EventLog`]: the aggregate that they name.
+//! - [`LogEvent`]: what they get.
 //! - [`domain`] has the events, and [`store`] opens logs.
 
 use std::collections::HashMap;
@@ -56,7 +56,7 @@ use cqrs_es::event_sink::EventSink;
 use cqrs_es::{Aggregate, DomainEvent, EventEnvelope, Query, View};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use strongroom_domain::{Event, Position, RecordedEntry, RecordedEvent, Stream, UnreadableEntry};
-use strongroom_store::ledger::{ChainError, HashChain};
+use strongroom_store::eventlog::{ChainError, HashChain};
 use strongroom_store::{PAGE_LIMIT, RawLog, ReadError};
 
 pub use {strongroom_domain as domain, strongroom_store as store};
@@ -67,11 +67,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The aggregate for queries and views: the whole log. It has no commands, because only the server
 /// writes.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Ledger;
+pub struct EventLog;
 
 /// An event of any stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LedgerEvent(pub Event);
+pub struct LogEvent(pub Event);
 
 /// Reads a log's events in order, and verifies the log's hashes from the first entry on.
 ///
@@ -103,7 +103,7 @@ impl Events {
     }
 
     /// Updates a view with all new events, up to the log's end.
-    pub async fn update(&mut self, view: &mut impl View<Ledger>) -> Result<(), EventsError> {
+    pub async fn update(&mut self, view: &mut impl View<EventLog>) -> Result<(), EventsError> {
         loop {
             let events = self.next_batch().await?;
             if events.is_empty() {
@@ -116,7 +116,7 @@ impl Events {
     }
 
     /// Gives each event to a query, and then waits for new ones. Ends only with an error.
-    pub async fn follow(mut self, query: &dyn Query<Ledger>) -> Result<Infallible, EventsError> {
+    pub async fn follow(mut self, query: &dyn Query<EventLog>) -> Result<Infallible, EventsError> {
         loop {
             let events = self.next_batch().await?;
             if events.is_empty() {
@@ -129,7 +129,7 @@ impl Events {
     }
 
     /// Returns the next events. There are none at the log's end.
-    async fn next_batch(&mut self) -> Result<Vec<EventEnvelope<Ledger>>, EventsError> {
+    async fn next_batch(&mut self) -> Result<Vec<EventEnvelope<EventLog>>, EventsError> {
         let mut events = Vec::new();
         while events.is_empty() {
             let last = i64::try_from(self.chain.head().position.get()).unwrap_or(i64::MAX);
@@ -153,20 +153,20 @@ impl Events {
     }
 }
 
-fn envelope(event: &RecordedEvent<'_>, sequence: usize, actor: &str) -> EventEnvelope<Ledger> {
+fn envelope(event: &RecordedEvent<'_>, sequence: usize, actor: &str) -> EventEnvelope<EventLog> {
     let metadata = HashMap::from([
         ("position".to_owned(), event.head.position.to_string()),
         ("time".to_owned(), event.time.to_string()),
         ("actor".to_owned(), actor.to_owned()),
     ]);
-    let payload = LedgerEvent(event.event.clone());
+    let payload = LogEvent(event.event.clone());
     EventEnvelope { aggregate_id: event.stream.to_string(), sequence, payload, metadata }
 }
 
-impl Aggregate for Ledger {
-    const TYPE: &'static str = "ledger";
+impl Aggregate for EventLog {
+    const TYPE: &'static str = "eventlog";
     type Command = Infallible;
-    type Event = LedgerEvent;
+    type Event = LogEvent;
     type Error = Infallible;
     type Services = ();
 
@@ -179,10 +179,10 @@ impl Aggregate for Ledger {
         std::future::ready(Ok(()))
     }
 
-    fn apply(&mut self, _: LedgerEvent) {}
+    fn apply(&mut self, _: LogEvent) {}
 }
 
-impl DomainEvent for LedgerEvent {
+impl DomainEvent for LogEvent {
     fn event_type(&self) -> String {
         self.0.kind().to_owned()
     }
@@ -194,7 +194,7 @@ impl DomainEvent for LedgerEvent {
 }
 
 /// The event's type, and its fields as text.
-impl Serialize for LedgerEvent {
+impl Serialize for LogEvent {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let fields = self.0.encode().map_err(ser::Error::custom)?;
         let fields = String::from_utf8(fields).map_err(ser::Error::custom)?;
@@ -202,7 +202,7 @@ impl Serialize for LedgerEvent {
     }
 }
 
-impl<'de> Deserialize<'de> for LedgerEvent {
+impl<'de> Deserialize<'de> for LogEvent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (kind, fields) = <(String, String)>::deserialize(deserializer)?;
         Event::decode(&kind, fields.as_bytes()).map(Self).map_err(de::Error::custom)

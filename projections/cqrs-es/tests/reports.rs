@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cqrs_es::{DomainEvent as _, Query};
-use strongroom_cqrs_es::LedgerEvent;
+use strongroom_cqrs_es::LogEvent;
 use strongroom_cqrs_es::domain::account::{
     Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
 };
@@ -107,11 +107,11 @@ async fn the_example_reports_one_clients_movements() {
 #[derive(Clone, Default)]
 struct Heard(Arc<Mutex<Vec<String>>>);
 
-impl Query<Ledger> for Heard {
+impl Query<EventLog> for Heard {
     fn dispatch<'a, 'b, 'c, 'd>(
         &'a self,
         stream: &'b str,
-        events: &'c [EventEnvelope<Ledger>],
+        events: &'c [EventEnvelope<EventLog>],
     ) -> Pin<Box<dyn Future<Output = ()> + Send + 'd>>
     where
         'a: 'd,
@@ -156,7 +156,7 @@ async fn a_query_gets_the_events_after_a_position_and_new_ones() {
 #[test]
 fn an_event_survives_being_serialized() {
     let (_, event) = credited(ACCOUNT, 7);
-    let event = LedgerEvent(event);
+    let event = LogEvent(event);
     let text = serde_json::to_string(&event).unwrap();
-    assert_eq!(serde_json::from_str::<LedgerEvent>(&text).unwrap(), event);
+    assert_eq!(serde_json::from_str::<LogEvent>(&text).unwrap(), event);
 }

@@ -21,7 +21,7 @@ use strongroom_projections::{
 };
 use strongroom_store::{
     BoxFuture, Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription,
-    ledger::{Digest, Tile},
+    eventlog::{Digest, Tile},
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
 use tokio::{sync::watch, task::JoinHandle, time::Instant};

@@ -38,7 +38,7 @@ pub enum LostEntriesError {
     #[error(
         "this log lacks {missing} entries that the server has sent to signer {signer}: it is a \
          restored older copy, and is not served. Nothing was changed. Get the entries back with \
-         `strongroom-server ledger recover`"
+         `strongroom-server log recover`"
     )]
     Missing { signer: SignerId, missing: u64 },
     #[error(
@@ -53,7 +53,7 @@ pub enum LostEntriesError {
     NoGovernance,
     #[error(
         "no signer responds, so it is unknown whether the log is complete: start them, and run \
-         `strongroom-server ledger recover`"
+         `strongroom-server log recover`"
     )]
     NoResponse,
     #[error("signer {signer} has entries that this log lacks, but they can't be used: {reason}")]

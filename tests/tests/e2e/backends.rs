@@ -164,7 +164,7 @@ fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
 
 fn copy(from: &str, to: &str) -> Command {
     let mut command = Binaries::built().server();
-    command.args(["ledger", "copy", "--from", from, "--to", to]);
+    command.args(["log", "copy", "--from", from, "--to", to]);
     command
 }
 

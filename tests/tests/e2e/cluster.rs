@@ -192,11 +192,11 @@ fn recover(patroni: &Patroni, strongroom: &mut Deployment, standby: &ServerProce
     // The standby's checkpoint is older than the loss, so only the signers can tell it.
     for server in [&strongroom.server, standby] {
         let error = server.refuses();
-        assert!(error.contains("ledger recover"), "{error}");
+        assert!(error.contains("log recover"), "{error}");
     }
     assert_eq!(last_position(patroni), head, "a server wrote into the gap");
     let mut command = strongroom.desk.binaries.server();
-    command.args(["ledger", "recover", "--config"]);
+    command.args(["log", "recover", "--config"]);
     let output = command.arg(strongroom.server.directory.join("strongroom.toml")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     strongroom.server.start();

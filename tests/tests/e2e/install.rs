@@ -76,10 +76,10 @@ impl Hosts {
         server.write("etc/litecoin-regtest.password", password);
         let url = node.url().replace("://", &format!("://{user}@"));
         let network = format!("litecoin-regtest={url}");
-        let database = cluster.url("strongroom", "ledger");
+        let database = cluster.url("strongroom", "eventlog");
         let values = [
             ("bitcoin=http://10.0.0.5:8332", network.as_str()),
-            ("postgres://strongroom@db1/ledger", database.as_str()),
+            ("postgres://strongroom@db1/eventlog", database.as_str()),
         ];
         let setup = command("strongroom-server setup", &values);
         let setup = format!(

@@ -41,10 +41,10 @@ fn refused(command: &mut Command) -> String {
     output
 }
 
-/// Runs `strongroom-server ledger …` on the server's data.
-fn ledger(strongroom: &Deployment, words: &[&str]) -> Command {
+/// Runs `strongroom-server log …` on the server's data.
+fn log_command(strongroom: &Deployment, words: &[&str]) -> Command {
     let mut command = strongroom.desk.binaries.server();
-    command.arg("ledger").args(words).arg("--config").arg(strongroom.server.config());
+    command.arg("log").args(words).arg("--config").arg(strongroom.server.config());
     command
 }
 
@@ -66,7 +66,7 @@ fn restore(strongroom: &Deployment) {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
     let mut copy = strongroom.desk.binaries.server();
-    copy.args(["ledger", "copy", "--from"]).arg(strongroom.root.join("backup/log.db"));
+    copy.args(["log", "copy", "--from"]).arg(strongroom.root.join("backup/log.db"));
     must(copy.arg("--to").arg(strongroom.log_file()));
 }
 
@@ -87,7 +87,7 @@ fn invented_entries_are_refused(strongroom: &Deployment) {
         let invented = format!("{start}{digit}{}", &end[1..]);
         std::fs::write(copy, text.replace(entry, &invented)).unwrap();
     }
-    let error = refused(&mut ledger(strongroom, &["recover"]));
+    let error = refused(&mut log_command(strongroom, &["recover"]));
     assert!(error.contains("they can't be used"), "{error}");
     assert_eq!(log_head(strongroom), before);
     for (copy, text) in copies.iter().zip(texts) {
@@ -131,7 +131,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     assert!(log_head(&strongroom).position < whole.position);
     let error = strongroom.server.refuses();
     assert!(error.contains("restored older copy"), "{error}");
-    assert!(error.contains("strongroom-server ledger recover"), "{error}");
+    assert!(error.contains("strongroom-server log recover"), "{error}");
 
     // A whole disk was restored, so only the signers know that the log is too short, even after their own restart.
     std::fs::remove_file(strongroom.server.data.join("checkpoint")).unwrap();
@@ -141,11 +141,11 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     }
     let older = log_head(&strongroom);
     let error = strongroom.server.refuses();
-    assert!(error.contains("this log lacks") && error.contains("ledger recover"), "{error}");
+    assert!(error.contains("this log lacks") && error.contains("log recover"), "{error}");
     assert_eq!(log_head(&strongroom), older, "the server appended nothing");
 
     invented_entries_are_refused(&strongroom);
-    let output = must(&mut ledger(&strongroom, &["recover"]));
+    let output = must(&mut log_command(&strongroom, &["recover"]));
     assert!(output.contains("idempotency"), "{output}");
     let recovered = log_head(&strongroom);
     assert!(recovered.position.get() + 2 >= whole.position.get(), "{recovered:?} {whole:?}");
@@ -203,7 +203,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
 }
 
 fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
-    let mut draft = ledger(strongroom, &["rollback", "draft"]);
+    let mut draft = log_command(strongroom, &["rollback", "draft"]);
     must(draft.args(["--abandoned", abandoned, "--out"]).arg(out));
 }
 
@@ -211,7 +211,7 @@ fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> Path
     let user = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
     let mut sign = strongroom.desk.binaries.cli();
-    sign.args(["ledger", "rollback", "sign", "--draft"]).arg(draft);
+    sign.args(["log", "rollback", "sign", "--draft"]).arg(draft);
     sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
     out
@@ -223,7 +223,7 @@ fn apply_rollback(
     signatures: &[PathBuf],
     out: &Path,
 ) -> Command {
-    let mut apply = ledger(strongroom, &["rollback", "apply"]);
+    let mut apply = log_command(strongroom, &["rollback", "apply"]);
     apply.arg("--draft").arg(draft).arg("--out").arg(out);
     for signature in signatures {
         apply.arg("--signature").arg(signature);

@@ -51,7 +51,7 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     let error = recall(&older, &kept).await.unwrap_err();
     let LogRollbackError::Older { end: ends, cosigned } = error else { panic!("{error}") };
     assert_eq!((ends, cosigned), (start, end));
-    assert!(error.to_string().contains("strongroom-server ledger recover"), "{error}");
+    assert!(error.to_string().contains("strongroom-server log recover"), "{error}");
 
     // A copy from before a rollback, of any length. Witnesses know the log by another name since.
     let rolled_back = kept.replacen('\n', "/3\n", 1);

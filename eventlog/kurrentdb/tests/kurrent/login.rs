@@ -88,7 +88,7 @@ async fn the_password_is_sent_only_over_verified_tls() {
     for refused in [
         refused(&verified, &StoreOptions::default()).await,
         refused(&format!("{without_ca}&tls=false"), &with_password("geheim")).await,
-        refused(&server.url("ledger"), &with_password("geheim")).await,
+        refused(&server.url("eventlog"), &with_password("geheim")).await,
     ] {
         assert!(matches!(refused, OpenError::Refused(_)), "{refused}");
         assert!(!format!("{refused} {refused:?}").contains("geheim"));

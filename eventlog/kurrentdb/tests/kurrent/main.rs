@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use kurrentdb::{Client, StreamPosition, SubscribeToStreamOptions};
 use stand_in::ProtocolStandIn;
 use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
-use strongroom_store::ledger::Digest;
+use strongroom_store::eventlog::Digest;
 use strongroom_store::{Append, AppendLog, Idempotency, RawLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::{append_after, durable_suite, suite, verify};
 use uuid::Uuid;
@@ -106,11 +106,11 @@ async fn the_log_conforms_with_batch_size_one() {
 #[tokio::test]
 async fn an_entry_is_stored_as_event_metadata() {
     let server = ProtocolStandIn::start().await;
-    let log = open(&server, "ledger").await;
+    let log = open(&server, "eventlog").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     log.append(keyed(append_after(log.head(), &["b"]), "k")).await.unwrap();
     let records = verify(&log).await;
-    let events = server.events("ledger");
+    let events = server.events("eventlog");
     assert_eq!(events.len(), 2);
     for (record, event) in records.iter().zip(&events) {
         assert_eq!(event.revision + 1, record.entry.position.get());
@@ -127,10 +127,10 @@ async fn an_entry_is_stored_as_event_metadata() {
 #[tokio::test]
 async fn an_audit_reads_the_log_while_it_is_written() {
     let server = ProtocolStandIn::start().await;
-    let mut audit = KurrentAudit::open(&server.url("ledger"), &StoreOptions::default()).unwrap();
+    let mut audit = KurrentAudit::open(&server.url("eventlog"), &StoreOptions::default()).unwrap();
     assert_eq!(audit.head().await.unwrap().position.get(), 0);
     assert_eq!(audit.raw_after(0, 10).await.unwrap(), []);
-    let log = open(&server, "ledger").await;
+    let log = open(&server, "eventlog").await;
     log.append(append_after(log.head(), &["a", "b", "c"])).await.unwrap();
     assert_eq!(audit.head().await.unwrap(), log.head());
     let rows = audit.raw_after(1, 10).await.unwrap();
@@ -144,12 +144,12 @@ async fn an_audit_reads_the_log_while_it_is_written() {
 #[tokio::test]
 async fn an_external_client_can_subscribe_to_the_log() {
     let server = ProtocolStandIn::start().await;
-    let log = open(&server, "ledger").await;
+    let log = open(&server, "eventlog").await;
     log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
     let settings = format!("esdb://127.0.0.1:{}?tls=false&discoveryInterval=1", server.link.port);
     let client = Client::new(settings.parse().unwrap()).unwrap();
     let options = SubscribeToStreamOptions::default().start_from(StreamPosition::Start);
-    let mut events = client.subscribe_to_stream("ledger", &options).await;
+    let mut events = client.subscribe_to_stream("eventlog", &options).await;
     for revision in 0..2 {
         assert_eq!(events.next().await.unwrap().get_original_event().revision, revision);
     }

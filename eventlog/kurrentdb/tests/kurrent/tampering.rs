@@ -2,7 +2,7 @@
 //! events, truncation, deleted streams and retention settings.
 
 use strongroom_kurrentdb::KurrentLog;
-use strongroom_store::ledger::ChainError;
+use strongroom_store::eventlog::ChainError;
 use strongroom_store::{
     Append, AppendError, AppendLog, OpenError, Position, ReadError, ReadLog, StoreOptions,
 };
@@ -14,9 +14,9 @@ use crate::{keyed, open};
 
 /// Creates a log with eight entries and two outcomes (responses stored under an idempotency key).
 /// `done` is stored with the last entry. `refused` has no entry, so it is in the stream
-/// `ledger-refusals`.
+/// `eventlog-refusals`.
 async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
-    let log = open(server, "ledger").await;
+    let log = open(server, "eventlog").await;
     for _ in 0..3 {
         log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
     }
@@ -28,7 +28,7 @@ async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
 
 /// Asserts that reopening the log fails as corrupt, and returns the cause.
 async fn reopen_error(server: &ProtocolStandIn) -> ReadError {
-    match KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await {
+    match KurrentLog::open(&server.url("eventlog"), &StoreOptions::default()).await {
         Err(OpenError::Corrupt(error)) => error,
         Err(other) => panic!("{other}"),
         Ok(_) => panic!("a corrupt log was opened"),
@@ -44,7 +44,7 @@ async fn read_error(log: &KurrentLog) -> ReadError {
 async fn a_removed_event_is_reported_as_a_gap() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tamper("ledger", |events| drop(events.remove(3)));
+    server.tamper("eventlog", |events| drop(events.remove(3)));
     let gap = ReadError::Chain(ChainError::Gap {
         expected: Position::new(4).unwrap(),
         actual: Position::new(5).unwrap(),
@@ -66,7 +66,7 @@ async fn tampering_with_any_part_of_an_event_is_detected() {
     for (number, change) in changes.into_iter().enumerate() {
         let server = ProtocolStandIn::start().await;
         let log = log_with_eight_entries(&server).await;
-        server.tamper("ledger", |events| change(&mut events[2]));
+        server.tamper("eventlog", |events| change(&mut events[2]));
         let error = read_error(&log).await;
         assert!(
             matches!(error, ReadError::Corrupt { .. } | ReadError::Chain(_)),
@@ -89,15 +89,15 @@ async fn tampered_outcomes_are_detected() {
     };
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tamper("ledger", |events| change(events.last_mut().unwrap()));
+    server.tamper("eventlog", |events| change(events.last_mut().unwrap()));
     assert!(log.outcome("tester", "done").await.is_err());
     reopen_error(&server).await;
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tamper("ledger-refusals", |events| change(events.last_mut().unwrap()));
+    server.tamper("eventlog-refusals", |events| change(events.last_mut().unwrap()));
     assert!(log.outcome("tester", "refused").await.is_err());
     let error = reopen_error(&server).await;
-    assert!(error.to_string().contains("ledger-refusals at revision 1"), "{error}");
+    assert!(error.to_string().contains("eventlog-refusals at revision 1"), "{error}");
 }
 
 /// An open log detects truncation when it reads. On reopening, the stored refusals reveal it.
@@ -105,7 +105,7 @@ async fn tampered_outcomes_are_detected() {
 async fn a_truncated_log_is_detected() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tamper("ledger", |events| drop(events.pop()));
+    server.tamper("eventlog", |events| drop(events.pop()));
     let error = read_error(&log).await;
     assert!(error.to_string().contains("truncated"), "{error}");
     let error = reopen_error(&server).await;
@@ -116,7 +116,7 @@ async fn a_truncated_log_is_detected() {
 async fn a_foreign_write_to_the_stream_stops_the_log() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.write_foreign_event("ledger", "something", b"{}");
+    server.write_foreign_event("eventlog", "something", b"{}");
     let refused = log.append(append_after(log.head(), &["c"])).await;
     let Err(AppendError::Stopped { reason }) = refused else { panic!("{refused:?}") };
     assert!(reason.contains("has revision 8, but revision 7 was expected"), "{reason}");
@@ -131,7 +131,7 @@ async fn a_foreign_write_to_the_stream_stops_the_log() {
 async fn a_tombstone_is_tampering() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tombstone("ledger");
+    server.tombstone("eventlog");
     let error = read_error(&log).await;
     assert!(error.to_string().contains("tombstone"), "{error}");
     assert!(reopen_error(&server).await.to_string().contains("tombstone"));
@@ -139,21 +139,21 @@ async fn a_tombstone_is_tampering() {
     assert!(matches!(&log, Err(AppendError::Stopped { reason }) if reason.contains("tombstone")));
     let server = ProtocolStandIn::start().await;
     log_with_eight_entries(&server).await;
-    server.tombstone("ledger-refusals");
-    assert!(reopen_error(&server).await.to_string().contains("ledger-refusals"));
+    server.tombstone("eventlog-refusals");
+    assert!(reopen_error(&server).await.to_string().contains("eventlog-refusals"));
 }
 
 /// Stream metadata that lets KurrentDB discard events is rejected. Other metadata is accepted.
 #[tokio::test]
 async fn a_stream_with_retention_limits_is_refused() {
     for (stream, metadata) in [
-        ("ledger", r#"{"$maxCount":2}"#),
-        ("ledger", r#"{"$maxAge":60,"$acl":{}}"#),
-        ("ledger", r#"{"$tb":3}"#),
+        ("eventlog", r#"{"$maxCount":2}"#),
+        ("eventlog", r#"{"$maxAge":60,"$acl":{}}"#),
+        ("eventlog", r#"{"$tb":3}"#),
         // A soft-deleted stream that has not been scavenged yet.
-        ("ledger", r#"{"$tb":9223372036854775807}"#),
-        ("ledger-refusals", r#"{"$maxCount":1}"#),
-        ("ledger", "no json"),
+        ("eventlog", r#"{"$tb":9223372036854775807}"#),
+        ("eventlog-refusals", r#"{"$maxCount":1}"#),
+        ("eventlog", "no json"),
     ] {
         let server = ProtocolStandIn::start().await;
         let log = log_with_eight_entries(&server).await;
@@ -163,13 +163,13 @@ async fn a_stream_with_retention_limits_is_refused() {
             error.contains(&format!("metadata of {stream}")) || error.contains(stream),
             "{error}"
         );
-        if stream == "ledger" && metadata.contains("$maxCount") || metadata.contains("$tb") {
+        if stream == "eventlog" && metadata.contains("$maxCount") || metadata.contains("$tb") {
             let error = read_error(&log).await;
             assert!(matches!(error, ReadError::Corrupt { .. } | ReadError::Chain(_)), "{error}");
         }
     }
     let server = ProtocolStandIn::start().await;
     log_with_eight_entries(&server).await;
-    server.set_metadata("ledger", r#"{"$cacheControl":1,"$acl":{"$w":"strongroom"}}"#);
-    open(&server, "ledger").await;
+    server.set_metadata("eventlog", r#"{"$cacheControl":1,"$acl":{"$w":"strongroom"}}"#);
+    open(&server, "eventlog").await;
 }

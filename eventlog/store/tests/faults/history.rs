@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use anyhow::{anyhow, bail};
-use strongroom_store::ledger::Digest;
+use strongroom_store::eventlog::Digest;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, PAGE_LIMIT,
     Position, ReadError, ReadLog, Record, SqliteLog, StoreOptions,
@@ -510,7 +510,7 @@ impl History {
     fn check_fork_is_detectable(
         &mut self,
         log: &SqliteLog,
-        witnessed_head: strongroom_store::ledger::TreeHead,
+        witnessed_head: strongroom_store::eventlog::TreeHead,
     ) -> anyhow::Result<()> {
         while log.head().position.get() < witnessed_head.size {
             if self.runtime.block_on(log.append(append_after(log.head(), &["later"]))).is_err() {

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::bail;
-use strongroom_store::ledger::export::RawEntry;
-use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
+use strongroom_store::eventlog::export::RawEntry;
+use strongroom_store::eventlog::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
 use strongroom_store_testkit::end_of;
 

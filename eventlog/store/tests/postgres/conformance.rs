@@ -3,7 +3,7 @@
 
 use sqlx::Connection;
 use sqlx::postgres::PgConnection;
-use strongroom_store::ledger::PAYLOAD_LIMIT;
+use strongroom_store::eventlog::PAYLOAD_LIMIT;
 use strongroom_store::{AppendError, AppendLog, LogLocation, PostgresLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::verify_all;
 use strongroom_store_testkit::{

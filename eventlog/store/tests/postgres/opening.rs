@@ -74,21 +74,22 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
 async fn a_least_privilege_role_can_write_the_log() {
     let cluster = Cluster::start();
     cluster.sql("postgres", "CREATE ROLE owner LOGIN CREATEROLE");
-    cluster.sql("postgres", "CREATE DATABASE ledger OWNER owner");
+    cluster.sql("postgres", "CREATE DATABASE eventlog OWNER owner");
     // The owner, who is not a superuser, creates the roles and tables by opening the log.
-    drop(open(&cluster.url("owner", "ledger")).await);
+    drop(open(&cluster.url("owner", "eventlog")).await);
     cluster.sql(
-        "ledger",
+        "eventlog",
         "CREATE ROLE server LOGIN IN ROLE strongroom_sequencer, strongroom_reader;
          CREATE ROLE auditor LOGIN IN ROLE strongroom_reader; CREATE ROLE stranger LOGIN",
     );
-    let log = open(&cluster.url("server", "ledger")).await;
+    let log = open(&cluster.url("server", "eventlog")).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(verify_all(&log).await.unwrap(), log.head());
     drop(log);
-    assert_refused(&cluster.url("auditor", "ledger"), "permission denied").await;
-    assert_refused(&cluster.url("stranger", "ledger"), "permission denied").await;
-    let refused = cluster.try_sql("server", "ledger", "DROP TABLE strongroom_log.entries CASCADE");
+    assert_refused(&cluster.url("auditor", "eventlog"), "permission denied").await;
+    assert_refused(&cluster.url("stranger", "eventlog"), "permission denied").await;
+    let refused =
+        cluster.try_sql("server", "eventlog", "DROP TABLE strongroom_log.entries CASCADE");
     assert!(refused.unwrap_err().contains("must be owner"));
 }
 

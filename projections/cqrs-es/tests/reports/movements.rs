@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use strongroom_cqrs_es::domain::account::{AccountEvent, LedgerAccount};
 use strongroom_cqrs_es::domain::{Event, Position};
 use strongroom_cqrs_es::store::{LogLocation, StoreOptions};
-use strongroom_cqrs_es::{Events, Ledger};
+use strongroom_cqrs_es::{EventLog, Events};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Movements {
@@ -14,8 +14,8 @@ struct Movements {
     lines: Vec<String>,
 }
 
-impl View<Ledger> for Movements {
-    fn update(&mut self, event: &EventEnvelope<Ledger>) {
+impl View<EventLog> for Movements {
+    fn update(&mut self, event: &EventEnvelope<EventLog>) {
         let Event::Account(account_event) = &event.payload.0 else { return };
         let entries = match account_event {
             AccountEvent::Opened(opened) if opened.client.to_string() == self.client => {

@@ -24,7 +24,7 @@ use crate::{
     admin::{
         ServerConfigFile,
         config_file::read_unless_link,
-        ledger::{LOST_RESPONSES, progress},
+        log_command::{LOST_RESPONSES, progress},
     },
     data_directory::DataDirectory,
     log_backend, recovery,

@@ -10,8 +10,8 @@ mod genesis;
 mod governance_spec;
 mod hardening;
 mod identity;
-mod ledger;
 mod log;
+mod log_command;
 mod policy;
 mod report;
 mod rescan;
@@ -54,7 +54,7 @@ enum Command {
     Genesis(genesis::GenesisCommand),
     /// Copy, export and recover the log. Stop the server first, except for `export`.
     #[command(subcommand)]
-    Ledger(ledger::LedgerCommand),
+    Log(log_command::LogCommand),
     /// Give the server new keys or a new passphrase, such as after a breach.
     #[command(subcommand)]
     Identity(identity::IdentityCommand),
@@ -83,7 +83,7 @@ enum Command {
 impl ServerArguments {
     /// Runs the command. Its error is a message for the administrator.
     pub fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
-        if matches!(self.command, Command::Ledger(_) | Command::Restore(_)) {
+        if matches!(self.command, Command::Log(_) | Command::Restore(_)) {
             log_warnings();
         }
         self.command.run(say).map_err(|error| {
@@ -103,7 +103,7 @@ impl Command {
             Self::Check(check) => check.run(say),
             Self::Names(names) => names.run(say),
             Self::Genesis(genesis) => genesis.run(say),
-            Self::Ledger(ledger) => ledger.run(say),
+            Self::Log(command) => command.run(say),
             Self::Identity(identity) => identity.run(say),
             Self::Backup(backup) => backup.run(say),
             Self::Restore(restore) => restore.run(say),

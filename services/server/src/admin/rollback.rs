@@ -1,7 +1,7 @@
-//! `strongroom-server ledger rollback`: a quorum lets a log continue from an earlier entry, because all copies
+//! `strongroom-server log rollback`: a quorum lets a log continue from an earlier entry, because all copies
 //! of the later ones are lost.
 //!
-//! Signers refuse a log that lacks entries that they have read. The certificate that approvers sign (`strongroom ledger
+//! Signers refuse a log that lacks entries that they have read. The certificate that approvers sign (`strongroom log
 //! rollback sign`) lets them accept
 //! it.
 

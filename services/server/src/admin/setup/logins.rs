@@ -123,8 +123,8 @@ mod tests {
 
     #[test]
     fn a_name_cannot_bring_its_own_sql() {
-        let url = "postgres://strongroom@db1,db2/ledger?sslrootcert=/etc/ca.pem";
-        assert_eq!(user_and_database(url).unwrap(), ("strongroom", "ledger"));
-        assert!(user_and_database("postgres://strongroom@db1/ledger\";DROP").is_err());
+        let url = "postgres://strongroom@db1,db2/eventlog?sslrootcert=/etc/ca.pem";
+        assert_eq!(user_and_database(url).unwrap(), ("strongroom", "eventlog"));
+        assert!(user_and_database("postgres://strongroom@db1/eventlog\";DROP").is_err());
     }
 }

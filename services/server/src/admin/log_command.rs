@@ -1,4 +1,4 @@
-//! `strongroom-server ledger`: copies, exports and recovers a log. It never changes an entry.
+//! `strongroom-server log`: copies, exports and recovers a log. It never changes an entry.
 
 use std::{io::BufWriter, path::PathBuf, sync::Arc};
 
@@ -21,7 +21,7 @@ use crate::{
 };
 
 #[derive(Subcommand)]
-pub(crate) enum LedgerCommand {
+pub(crate) enum LogCommand {
     /// Copy a log to another backend, and verify the copy. Continues a copy that was interrupted.
     Copy(CopyLog),
     /// Write the server's log to a file for `strongroom-replay`. The server can run meanwhile.
@@ -34,7 +34,7 @@ pub(crate) enum LedgerCommand {
     Rollback(RollbackCommand),
 }
 
-impl LedgerCommand {
+impl LogCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Copy(copy) => copy.run(say),

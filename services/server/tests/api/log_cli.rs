@@ -1,4 +1,4 @@
-//! `strongroom-server ledger`, `backup` and `restore` on files, and what they refuse. PostgreSQL and running servers
+//! `strongroom-server log`, `backup` and `restore` on files, and what they refuse. PostgreSQL and running servers
 //! are in the workspace's `tests`.
 
 use std::fs;
@@ -23,13 +23,13 @@ fn export(log: &Path, to: &Path) {
 }
 
 fn copy(from: &Path, to: &Path) -> anyhow::Result<Value> {
-    admin(&["ledger", "copy", "--from", &text(from), "--to", &text(to)])
+    admin(&["log", "copy", "--from", &text(from), "--to", &text(to)])
 }
 
-/// Runs `ledger recover` with a file, for a server whose log is at `location`.
+/// Runs `log recover` with a file, for a server whose log is at `location`.
 fn recover(home: &ServerHome, location: &str, from: &Path) -> anyhow::Result<Value> {
     let config = text(&home.configured(&format!("[log_store]\nlocation = {location:?}\n")));
-    admin(&["ledger", "recover", "--config", &config, "--from", &text(from)])
+    admin(&["log", "recover", "--config", &config, "--from", &text(from)])
 }
 
 /// A second run adds nothing.
@@ -109,8 +109,7 @@ fn a_log_is_exported_unchanged_to_a_new_file() {
     let expected = home.path("expected.jsonl");
     export(&log, &expected);
     let to = home.path("log.jsonl");
-    let run =
-        || admin(&["ledger", "export", "--config", &home.server_config(), "--to", &text(&to)]);
+    let run = || admin(&["log", "export", "--config", &home.server_config(), "--to", &text(&to)]);
     assert_eq!(run().unwrap()["entries"], entries(&log).len());
     assert_eq!(fs::read(&to).unwrap(), fs::read(&expected).unwrap());
     assert!(run().unwrap_err().to_string().contains("File exists"));
@@ -164,7 +163,7 @@ async fn backups_and_restores_overwrite_nothing() {
     assert!(!home.path("backup/passphrase").exists());
     let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err().to_string();
     assert!(refused.contains("is the server's data directory"), "{refused}");
-    for words in [["restore", directory.as_str()], ["ledger", "recover"]] {
+    for words in [["restore", directory.as_str()], ["log", "recover"]] {
         let refused = run(&home, &words).unwrap_err().to_string();
         assert!(refused.contains("another process"), "{words:?}: {refused}");
     }
@@ -223,7 +222,7 @@ fn a_bad_location_is_refused_before_anything_is_read() {
     let home = ServerHome::new();
     let log = text(&home.path("data/log.db"));
     let refuse = |place: &str| {
-        admin(&["ledger", "copy", "--from", &log, "--to", place]).unwrap_err().to_string()
+        admin(&["log", "copy", "--from", &log, "--to", place]).unwrap_err().to_string()
     };
     let refused = refuse("postgres://ledger:hunter2@db/ledger");
     assert!(refused.contains("password") && !refused.contains("hunter2"), "{refused}");

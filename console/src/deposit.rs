@@ -69,8 +69,9 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
     let asset: Asset = row.read("asset")?;
     let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");
     if row.text("origin") != "discrepancy" {
-        // The place is the transaction's id, perhaps followed by the number of an output or a log.
-        let transaction = row.text("place").split([':', '#']).next().unwrap_or_default();
+        // The locator is the transaction's id, perhaps followed by the number of an output or a
+        // log.
+        let transaction = row.text("locator").split([':', '#']).next().unwrap_or_default();
         first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));
         first.detail = Some(transaction_line(asset.network(), transaction));
     }

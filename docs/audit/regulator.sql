@@ -125,7 +125,7 @@ SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN '
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
 FROM projections.transfers t LEFT JOIN projections.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
 UNION ALL
-SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.place,
+SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.locator,
   NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.verdict, ', ' ORDER BY n.checked) FROM (
     SELECT DISTINCT ON (c.checked) c.checked, c.verdict FROM projections.screenings c
     WHERE c.deposit = d.deposit ORDER BY c.checked, c.row DESC) n),

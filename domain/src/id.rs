@@ -107,10 +107,11 @@ impl DepositId {
     /// Derives the ID from the deposit's location on the chain, so that seeing a deposit twice
     /// yields the same ID.
     ///
-    /// See [`DepositSeen::place`](crate::deposit::DepositSeen::place) for the format of `place`.
+    /// See [`DepositSeen::locator`](crate::deposit::DepositSeen::locator) for the format of
+    /// `locator`.
     #[must_use]
-    pub fn derive(network: crate::Network, place: &str) -> Self {
-        Self(derived("strongroom/deposit/v1", &[network.name(), place]))
+    pub fn derive(network: crate::Network, locator: &str) -> Self {
+        Self(derived("strongroom/deposit/v1", &[network.name(), locator]))
     }
 }
 

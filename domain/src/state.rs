@@ -575,8 +575,8 @@ impl State {
         if has_outputs {
             let tokens = governance.policy.tokens.on(network);
             let token_deposits = tokens.map(|(token, _)| {
-                let place = DepositSeen::token_locator(&seen.place, token);
-                DepositId::derive(network, &place)
+                let locator = DepositSeen::token_locator(&seen.locator, token);
+                DepositId::derive(network, &locator)
             });
             same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
         }

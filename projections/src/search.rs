@@ -25,7 +25,7 @@ static BY_TEXT: [(&Projection, &str); 5] = [
     (&WALLETS, "SELECT wallet FROM addresses WHERE address = ?1"),
     (&ACCOUNTS, "SELECT account FROM addresses WHERE address = ?1 AND account IS NOT NULL"),
     (&TRANSFERS, "SELECT [transaction] FROM attempts WHERE txid = ?1"),
-    (&DEPOSITS, "SELECT deposit FROM deposits WHERE place >= ?1 AND place < ?2"),
+    (&DEPOSITS, "SELECT deposit FROM deposits WHERE locator >= ?1 AND locator < ?2"),
     (&TRANSFERS, "SELECT [transaction] FROM transfers WHERE destination = ?1 ORDER BY row DESC"),
 ];
 

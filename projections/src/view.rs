@@ -686,7 +686,7 @@ mod tests {
         let db = schema::temporary().unwrap();
         for (position, value) in (1..).zip([Some("9"), None, Some("100"), Some("0"), None]) {
             let sql = "INSERT INTO deposits (position, deposit, value, seen_at, wallet, account, address, asset,
-                         amount, origin, place, block_height, block_hash, state, changed_at)
+                         amount, origin, locator, block_height, block_hash, state, changed_at)
                        VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '')";
             db.execute(sql, (position, value)).unwrap();
         }

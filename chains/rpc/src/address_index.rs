@@ -84,7 +84,7 @@ impl AddressIndex {
         arrival: &IncomingPayment,
         block: &BlockRef,
     ) -> Option<DepositSeen> {
-        let IncomingPayment { to, asset, amount, origin, place, source_addresses } = arrival;
+        let IncomingPayment { to, asset, amount, origin, locator, source_addresses } = arrival;
         let owner = self.owners.get(to)?;
         Some(DepositSeen {
             wallet: owner.wallet,
@@ -93,7 +93,7 @@ impl AddressIndex {
             asset: *asset,
             amount: *amount,
             origin: *origin,
-            place: place.clone(),
+            locator: locator.clone(),
             block: block.clone(),
             source_addresses: source_addresses.clone(),
         })

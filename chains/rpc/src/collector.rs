@@ -25,12 +25,12 @@ impl<'a> PaymentCollector<'a> {
         Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
     }
 
-    /// Records a payment. The caller must have checked that the recipient is ours. `place` and
+    /// Records a payment. The caller must have checked that the recipient is ours. `locator` and
     /// `source_addresses` are as in [`IncomingPayment`].
     pub(crate) fn add(
         &mut self,
         paid: Payment,
-        place: String,
+        locator: String,
         source_addresses: Option<BTreeSet<Address>>,
     ) {
         let Payment { asset, to, amount } = paid;
@@ -39,7 +39,7 @@ impl<'a> PaymentCollector<'a> {
             asset,
             amount,
             origin: DepositOrigin::Payment,
-            place,
+            locator,
             source_addresses,
         });
     }

@@ -278,8 +278,8 @@ pub struct IncomingPayment {
     pub origin: DepositOrigin,
     /// The payment's unique location on chain, such as `txid:vout`, which ensures that it is
     /// credited only once. See
-    /// [`DepositSeen::place`](strongroom_domain::deposit::DepositSeen::place).
-    pub place: String,
+    /// [`DepositSeen::locator`](strongroom_domain::deposit::DepositSeen::locator).
+    pub locator: String,
     /// The sending addresses. `None` if they can't be determined, or if there are too many.
     pub source_addresses: Option<BTreeSet<Address>>,
 }

@@ -196,7 +196,7 @@ async fn missing_evm_receipts_never_lose_a_deposit() {
         let arrivals = block.map(|block| {
             let arrivals = block.arrivals.into_iter();
             arrivals
-                .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place))
+                .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator))
                 .collect::<Vec<_>>()
         });
         let native_deposit = (Network::ETHEREUM.native_asset(), 5, format!("{:064x}", 2));

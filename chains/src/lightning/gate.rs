@@ -58,7 +58,7 @@ pub struct GateDeposit {
     /// The amount received, in satoshis.
     pub amount: Amount,
     /// The payment hash, or the outpoint as `txid:vout`.
-    pub place: String,
+    pub locator: String,
 }
 
 /// The state of an instruction: the response to `POST /orders`, whose body is the signed

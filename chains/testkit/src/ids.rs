@@ -49,11 +49,11 @@ impl TestWallet {
 
     /// The ID of deposit `n` to this wallet.
     pub fn deposit(self, n: u8) -> DepositId {
-        DepositId::derive(self.network, &self.deposit_place(n))
+        DepositId::derive(self.network, &self.deposit_locator(n))
     }
 
     /// The on-chain location of deposit `n`: an outpoint on Litecoin, a txid on Ethereum.
-    pub(crate) fn deposit_place(self, n: u8) -> String {
+    pub(crate) fn deposit_locator(self, n: u8) -> String {
         if self == LTC { format!("{}:0", txid(n)) } else { txid(n).to_string() }
     }
 

@@ -196,7 +196,7 @@ impl Steps for TestLedger {
             asset: ids.asset(),
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
-            place: ids.deposit_place(n),
+            locator: ids.deposit_locator(n),
             block: block(n),
             source_addresses: None,
         }

@@ -4,8 +4,8 @@
 //! deposit is and when it is final.
 //!
 //! Which blocks were read is kept in the servers' shared state ([`Cursor`]), and may be lost or stale. Blocks are
-//! then read again, which changes nothing, because a deposit's id is derived from its place on the
-//! chain.
+//! then read again, which changes nothing, because a deposit's id is derived from its locator on
+//! the chain.
 //!
 //! This job doesn't see:
 //! - Ether that a contract pays internally, except in the block of a call of ours. Ether that comes by
@@ -139,11 +139,11 @@ struct Reader<'a> {
     node: &'a dyn ChainNode,
 }
 
-/// Whether a payment at this place needs no entry: the log has it in a block, may have forgotten it, or moved it itself.
-fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> bool {
-    let id = DepositId::derive(network, place);
+/// Whether a payment at this locator needs no entry: the log has it in a block, may have forgotten it, or moved it itself.
+fn is_recorded(state: &State, network: Network, locator: &str, height: u64) -> bool {
+    let id = DepositId::derive(network, locator);
     state.has_deposit_in_block(id)
-        || state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
+        || state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(locator)))
         || state.may_have_pruned(id, network, height)
 }
 
@@ -155,8 +155,8 @@ fn is_disputed(
     block: &ScannedBlock,
     index: &AddressIndex,
 ) -> bool {
-    let may_be_included = |DepositSeen { wallet, asset, place, .. }: DepositSeen| {
-        !is_recorded(state, network, &place, block.at.height)
+    let may_be_included = |DepositSeen { wallet, asset, locator, .. }: DepositSeen| {
+        !is_recorded(state, network, &locator, block.at.height)
             && state.reconciliation.is_blocked_by_surplus(wallet, asset, block.at.height)
     };
     let mut deposits =
@@ -468,9 +468,9 @@ impl Reader<'_> {
     }
 
     fn has_new_deposits(&self, block: &ScannedBlock) -> bool {
-        let mut places = block.arrivals.iter().map(|arrival| &arrival.place);
+        let mut locators = block.arrivals.iter().map(|arrival| &arrival.locator);
         self.bus().read(|state| {
-            places.any(|place| !is_recorded(state, self.network, place, block.at.height))
+            locators.any(|locator| !is_recorded(state, self.network, locator, block.at.height))
         })
     }
 
@@ -577,13 +577,13 @@ impl Reader<'_> {
         at: &BlockRef,
         index: &AddressIndex,
     ) -> Result<Option<DepositId>, StepError> {
-        let IncomingPayment { asset, place, .. } = arrival;
+        let IncomingPayment { asset, locator, .. } = arrival;
         let Some(seen) = self.bus().read(|state| index.deposit(state, arrival, at)) else {
             return Ok(None);
         };
-        let id = DepositId::derive(self.network, place);
+        let id = DepositId::derive(self.network, locator);
         // Our own internal transfer is not a deposit, and no reorg undoes a finalized one.
-        let own = DepositId::derive(self.network, DepositSeen::transaction(place));
+        let own = DepositId::derive(self.network, DepositSeen::transaction(locator));
         let is_over = |state: &State| {
             state.moved.contains(&own)
                 || matches!(state.deposits.get(&id), Some(Deposit::Finalized))

@@ -208,7 +208,7 @@ pub trait BusExt {
     /// Records a deposit, and then the confirmations that the policy requires.
     async fn credit(&self, seen: DepositSeen) -> DepositId {
         let network = seen.asset.network();
-        let deposit = DepositId::derive(network, &seen.place);
+        let deposit = DepositId::derive(network, &seen.locator);
         let confirmations = self
             .bus()
             .read(|state| state.governance.in_force().unwrap().policy.confirmations[&network]);

@@ -26,8 +26,9 @@ pub struct TestWallet {
 }
 
 impl TestWallet {
-    /// A deposit to the account in block 1, whose hash is zero. `place` identifies it on the chain.
-    pub fn deposit(&self, place: String, amount: u128) -> DepositSeen {
+    /// A deposit to the account in block 1, whose hash is zero. `locator` identifies it on the
+    /// chain.
+    pub fn deposit(&self, locator: String, amount: u128) -> DepositSeen {
         DepositSeen {
             wallet: self.id,
             address: self.address.clone(),
@@ -35,7 +36,7 @@ impl TestWallet {
             asset: self.network.native_asset(),
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
-            place,
+            locator,
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             source_addresses: None,
         }

@@ -99,7 +99,7 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
             let seen = state.deposit(*id).seen()?;
             Message::default()
                 .field("Arrived:", phrase!("{} units of {}", seen.amount, seen.asset))
-                .field("In:", phrase!("{}, block {}", seen.place, seen.block.hash))
+                .field("In:", phrase!("{}, block {}", seen.locator, seen.block.hash))
                 .field("To:", &seen.address)
                 .field(
                     "From:",

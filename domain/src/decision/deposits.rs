@@ -3,8 +3,8 @@
 //! observers (independent services with their own chain nodes) have attested to it. A reorg can
 //! revert it.
 //!
-//! A deposit's *place* is its on-chain location, such as `txid:vout`. Its ID is derived from that,
-//! so it can be credited only once. A *discrepancy* is a difference that reconciliation found
+//! A deposit's *locator* is its on-chain location, such as `txid:vout`. Its ID is derived from
+//! that, so it can be credited only once. A *discrepancy* is a difference that reconciliation found
 //! between the log and a chain. A quorum can credit a surplus as a deposit.
 
 use super::{
@@ -71,7 +71,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 /// checked against the log.
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     let wallet = state.active_wallet(seen.wallet)?;
-    if id != DepositId::derive(wallet.network, &seen.place) {
+    if id != DepositId::derive(wallet.network, &seen.locator) {
         return ErrorCode::DepositState.refuse(reasons::deposit_id_mismatch());
     }
     let derived = wallet.addresses.get(&seen.address);
@@ -88,8 +88,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     check_admitted(state, seen.asset)?;
     if !seen.asset.is_native()
         && wallet.network.funds().has_utxos()
-        && seen.place
-            != DepositSeen::token_locator(DepositSeen::transaction(&seen.place), seen.asset)
+        && seen.locator
+            != DepositSeen::token_locator(DepositSeen::transaction(&seen.locator), seen.asset)
     {
         return ErrorCode::DepositState.refuse(reasons::deposit_token_locator_invalid());
     }
@@ -99,7 +99,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse(reasons::deposit_amount_zero());
     }
-    if internal_transfers::is_internal_transfer(state, wallet.network, &seen.place) {
+    if internal_transfers::is_internal_transfer(state, wallet.network, &seen.locator) {
         return ErrorCode::InternalTransfer.refuse(reasons::deposit_is_internal_transfer());
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
@@ -134,7 +134,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
 /// reconciliation found it.
 pub(crate) fn record_and_credit(state: &State, seen: &DepositSeen) -> DecisionResult {
     let network = state.active_wallet(seen.wallet)?.network;
-    let id = DepositId::derive(network, &seen.place);
+    let id = DepositId::derive(network, &seen.locator);
     if state.deposits.contains_key(&id) {
         return ErrorCode::DepositState.refuse(reasons::deposit_already_recorded(id));
     }
@@ -185,7 +185,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
-    seen.place.parse().map_err(|error: crate::TextError| {
+    seen.locator.parse().map_err(|error: crate::TextError| {
         Refusal::new(
             ErrorCode::DepositState,
             reasons::deposit_outpoint_invalid().with_diagnostic(error),
@@ -200,7 +200,7 @@ fn tokens_in_same_output<'a>(
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
     let network = native.asset.network();
     let tokens = state.policy()?.tokens.on(network).filter_map(|(asset, _)| {
-        let id = DepositId::derive(network, &DepositSeen::token_locator(&native.place, asset));
+        let id = DepositId::derive(network, &DepositSeen::token_locator(&native.locator, asset));
         // Skip reverted deposits: a compromised server could invent a token deposit, and revert it
         // before observers check it.
         let deposit = state.deposits.get(&id).filter(|_| state.has_deposit_in_block(id))?;

@@ -461,8 +461,8 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
     Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
 }
 
-/// Returns whether the on-chain location `place`, such as `txid:vout`, belongs to one of our
+/// Returns whether the on-chain location `locator`, such as `txid:vout`, belongs to one of our
 /// internal transfers, and so is not a deposit.
-pub(super) fn is_internal_transfer(state: &State, network: Network, place: &str) -> bool {
-    state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
+pub(super) fn is_internal_transfer(state: &State, network: Network, locator: &str) -> bool {
+    state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(locator)))
 }

@@ -298,7 +298,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
 /// where internal transfers never pay a deposit address.
 pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let Some(network) = state.network_of(seen.wallet) else { return false };
-    let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.place));
+    let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.locator));
     !network.funds().has_utxos()
         && !state.own_payments.contains(&transaction)
         && seen

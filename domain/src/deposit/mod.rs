@@ -6,8 +6,8 @@
 //! *hold* it in a separate account. A deposit is in one block at a time: the server must report the
 //! reorg that removed it before reporting another block.
 //!
-//! A deposit's *place*, such as `txid:vout`, identifies it on its chain and determines its ID. The
-//! rules that involve wallets and accounts are in `decision/deposits.rs`.
+//! A deposit's *locator*, such as `txid:vout`, identifies it on its chain and determines its ID.
+//! The rules that involve wallets and accounts are in `decision/deposits.rs`.
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
@@ -44,7 +44,7 @@ events! {
         /// - `id#call.symbol` for funds that our own contract call brought in without emitting a
         ///   log
         /// - the discrepancy that reconciliation found
-        pub place: String,
+        pub locator: String,
         /// The block that contains the deposit.
         pub block: BlockRef,
         /// The sending addresses. `None` if the server's node can't determine them, or if there are
@@ -131,12 +131,12 @@ impl DepositOrigin {
     }
 }
 
-/// The maximum length of a place or block hash, bounded because every reader of the log keeps these
-/// strings. A Solana place fits: a base58 signature of up to 88 bytes, followed by a 5-digit
-/// number.
+/// The maximum length of a locator or block hash, bounded because every reader of the log keeps
+/// these strings. A Solana locator fits: a base58 signature of up to 88 bytes, followed by a
+/// 5-digit number.
 const MAX_NAME_BYTES: usize = 96;
 
-/// Refuses a place or block hash that is longer than [`MAX_NAME_BYTES`].
+/// Refuses a locator or block hash that is longer than [`MAX_NAME_BYTES`].
 pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
     if name.len() <= MAX_NAME_BYTES {
         return Ok(());
@@ -146,7 +146,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
 
 impl DepositSeen {
     fn check(&self) -> Result<(), Refusal> {
-        check_name(&self.place)?;
+        check_name(&self.locator)?;
         if self
             .source_addresses
             .as_ref()
@@ -158,7 +158,7 @@ impl DepositSeen {
         check_name(self.block.hash.as_str())
     }
 
-    /// Returns the place of a token that a UTXO carries alongside its native asset.
+    /// Returns the locator of a token that a UTXO carries alongside its native asset.
     ///
     /// Record the token's deposit first: when the native asset is credited, the wallet receives the
     /// UTXO with only the tokens that the log has recorded by then.
@@ -166,10 +166,10 @@ impl DepositSeen {
         format!("{outpoint}#{}", token.symbol().to_lowercase())
     }
 
-    /// Strips the `#…` suffix from a place, which leaves the transaction ID on account-based
+    /// Strips the `#…` suffix from a locator, which leaves the transaction ID on account-based
     /// networks and the outpoint on UTXO networks.
-    pub fn transaction(place: &str) -> &str {
-        place.split_once('#').map_or(place, |(transaction, _)| transaction)
+    pub fn transaction(locator: &str) -> &str {
+        locator.split_once('#').map_or(locator, |(transaction, _)| transaction)
     }
 
     /// Returns the confirmations that the deposit needs: the number that the `policy` requires, or

@@ -19,7 +19,7 @@ fn seen(height: u64) -> DepositSeen {
         asset: crate::Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(5),
         origin: DepositOrigin::Payment,
-        place: "place".to_owned(),
+        locator: "locator".to_owned(),
         block: block(height),
         source_addresses: None,
     }
@@ -48,9 +48,9 @@ fn a_deposit_is_seen_once_per_block() {
 #[test]
 fn a_deposit_with_an_oversized_location_or_block_hash_is_refused() {
     let long = "7".repeat(MAX_NAME_BYTES + 1);
-    let place = DepositSeen { place: long.clone(), ..seen(1) };
+    let locator = DepositSeen { locator: long.clone(), ..seen(1) };
     let block = DepositSeen { block: BlockRef { height: 1, hash: long.into() }, ..seen(1) };
-    for long in [place, block] {
+    for long in [locator, block] {
         given::<Deposit>([]).when(Command::See(long)).then_refused(ErrorCode::DepositState);
     }
 }

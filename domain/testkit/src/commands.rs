@@ -77,12 +77,12 @@ pub fn txid(n: u8) -> Txid {
 /// Deposit `n`, as a node reports it.
 pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let is_utxo = wallet == LTC_WALLET;
-    let (network, place, address, account) = if is_utxo {
+    let (network, locator, address, account) = if is_utxo {
         (Network::LITECOIN_REGTEST, format!("{}:0", txid(n)), ltc_address(), LTC_ACCOUNT)
     } else {
         (Network::ETHEREUM_DEV, txid(n).to_string(), eth_address(), ETH_ACCOUNT)
     };
-    let id = DepositId::derive(network, &place);
+    let id = DepositId::derive(network, &locator);
     let asset = network.native_asset();
     let amount = Amount::new(amount);
     let origin = DepositOrigin::Payment;
@@ -97,7 +97,7 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
             asset,
             amount,
             origin,
-            place,
+            locator,
             block,
             source_addresses,
         },

@@ -112,7 +112,7 @@ impl TestLedger {
         ledger.execute(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
         let (_, seen) = seen(wallet, 1, 600_000);
         let seen = DepositSeen { asset, ..seen };
-        let deposit = DepositId::derive(network, &seen.place);
+        let deposit = DepositId::derive(network, &seen.locator);
         ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
         ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
         ledger

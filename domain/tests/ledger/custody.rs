@@ -1,8 +1,8 @@
 //! Tests accounts, address derivation and the deposit lifecycle (seen, credited, finalized),
 //! including how a reorg reverts a deposit at each stage.
 //!
-//! A deposit's ID is derived from its `place`, its location on chain (a txid, plus the output index
-//! on UTXO networks). `seen(wallet, n, amount)` builds deposit `n`, in block `n`.
+//! A deposit's ID is derived from its `locator`, its location on chain (a txid, plus the output
+//! index on UTXO networks). `seen(wallet, n, amount)` builds deposit `n`, in block `n`.
 
 use crate::{
     commands::*, institution::name_requested, ledger::*, names::*, policy::enact,
@@ -253,10 +253,10 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
         .unwrap();
     let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
-    let place = DepositSeen::token_locator(&coins.place, usdx);
-    let token = DepositSeen { asset: usdx, amount: Amount::new(250), place, ..coins.clone() };
+    let locator = DepositSeen::token_locator(&coins.locator, usdx);
+    let token = DepositSeen { asset: usdx, amount: Amount::new(250), locator, ..coins.clone() };
     let coins = DepositSeen { source_addresses: Some([address("addr1sender")].into()), ..coins };
-    let deposits = [&token, &coins].map(|seen| DepositId::derive(network, &seen.place));
+    let deposits = [&token, &coins].map(|seen| DepositId::derive(network, &seen.locator));
     let path = AddressPath::deposit(0);
     let account = Some(account);
     let derived = AddressDerived { address: ltc_address(), path, account };

@@ -242,14 +242,14 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     carry_out(&mut ledger, 1, requested);
     ledger.execute(Command::FinalizeTransfer { transfer }).unwrap();
     // The txid of the top-up.
-    let place = txid(0x81);
+    let locator = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
-    let deposit = DepositId::derive(ETH.network(), place.as_str());
+    let deposit = DepositId::derive(ETH.network(), locator.as_str());
     let seen = DepositSeen {
         wallet: WALLET,
         address: client_address(),
         account: ETH_ACCOUNT,
-        place: place.to_string(),
+        locator: locator.to_string(),
         ..usual
     };
     let see = Command::SeeDeposit { deposit, seen };

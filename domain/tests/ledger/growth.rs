@@ -38,9 +38,9 @@ const KINDS: [Kind; 8] = [
         vec![derive(LTC_WALLET, next, Branch::Deposit, n + 1)]
     }),
     ("a deposit", 600, |_, n| {
-        let place = format!("{n:064x}:0");
-        let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &place);
-        let seen = DepositSeen { place, ..seen(LTC_WALLET, 1, 1).1 };
+        let locator = format!("{n:064x}:0");
+        let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &locator);
+        let seen = DepositSeen { locator, ..seen(LTC_WALLET, 1, 1).1 };
         vec![Command::SeeDeposit { deposit, seen }]
     }),
     ("a withdrawal that the policy refuses", 150, |ledger, n| {

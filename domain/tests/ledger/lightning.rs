@@ -188,12 +188,12 @@ fn arrive(
     let address = address(receiver.address);
     let (_, usual) = seen(if wallet == NODE { ETH_WALLET } else { LTC_WALLET }, n, amount);
     let is_refill = receiver.address == HOUSE_IN_NODE.address;
-    let place = if is_refill { format!("{}:0", txid(0x81)) } else { usual.place.clone() };
-    let mut seen = DepositSeen { wallet, address, account, asset: BTC, place, ..usual };
+    let locator = if is_refill { format!("{}:0", txid(0x81)) } else { usual.locator.clone() };
+    let mut seen = DepositSeen { wallet, address, account, asset: BTC, locator, ..usual };
     if n == NEVER_FINALIZED {
         seen.block.height = u64::MAX;
     }
-    let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.place);
+    let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen })?;
     Ok(deposit)
 }

@@ -68,8 +68,8 @@ fn open(ledger: &mut TestLedger, asset: Asset) {
 fn see(n: u8, asset: Asset) -> Command {
     let (_, usual) = seen(ETH_WALLET, n, 1);
     let account = AccountId::derive(CLIENT, asset);
-    let seen = DepositSeen { account, asset, place: format!("{}#7", txid(n)), ..usual };
-    Command::SeeDeposit { deposit: DepositId::derive(asset.network(), &seen.place), seen }
+    let seen = DepositSeen { account, asset, locator: format!("{}#7", txid(n)), ..usual };
+    Command::SeeDeposit { deposit: DepositId::derive(asset.network(), &seen.locator), seen }
 }
 
 /// Opens the client's account for the item, then records and credits deposit `n` of it.

@@ -167,7 +167,7 @@ fn attested_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
 
 /// Records a deposit, and returns its id.
 fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
-    let deposit = DepositId::derive(seen.asset.network(), &seen.place);
+    let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     deposit
 }
@@ -789,9 +789,9 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let mut ledger = observed_on_cardano();
     let asset = cardano_token();
     let native = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
-    let place = DepositSeen::token_locator(&native.place, asset);
+    let locator = DepositSeen::token_locator(&native.locator, asset);
     let account = AccountId::derive(CLIENT, asset);
-    let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..native.clone() });
+    let token_deposit = see(&mut ledger, DepositSeen { account, asset, locator, ..native.clone() });
     let native_deposit = see(&mut ledger, native);
     attest_by(&mut ledger, AttestedFact::Deposit(native_deposit), &[FIRST, SECOND]);
     (ledger, [native_deposit, token_deposit])

@@ -135,13 +135,13 @@ fn a_deposit_within_a_discrepancy_is_not_credited_again() {
 #[test]
 fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     let mut ledger = stopped_and_released();
-    let place = format!("discrepancy-{}", DiscrepancyId(Uuid::from_u128(2)));
-    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
+    let locator = format!("discrepancy-{}", DiscrepancyId(Uuid::from_u128(2)));
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &locator);
     let before = eth_balance(&ledger);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(eth_balance(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
-    let seen = DepositSeen { origin: DepositOrigin::Discrepancy, place, ..usual };
+    let seen = DepositSeen { origin: DepositOrigin::Discrepancy, locator, ..usual };
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
 }
 

@@ -38,11 +38,11 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
 
 /// Records and credits a deposit of 1 400 at `height`, which covers one call to [`pay`].
 fn deposit(ledger: &mut TestLedger, height: u64) {
-    let place = format!("{height:064x}");
+    let locator = format!("{height:064x}");
     let hash = block(1).hash;
-    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &locator);
     let block = BlockRef { height, hash };
-    let seen = DepositSeen { place, block, ..seen(ETH_WALLET, 1, 1_400).1 };
+    let seen = DepositSeen { locator, block, ..seen(ETH_WALLET, 1, 1_400).1 };
     ledger.write(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
@@ -164,11 +164,13 @@ fn a_pruned_deposit_is_not_credited_again() {
     ledger.refused(see(3), ErrorCode::DepositState);
     // A new deposit at a pruned height is refused too: the state can't tell whether it was
     // credited.
-    let place = txid(9);
+    let locator = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
-    let deposit = DepositId::derive(Network::ETHEREUM_DEV, place.as_str());
-    let late =
-        Command::SeeDeposit { deposit, seen: DepositSeen { place: place.to_string(), ..usual } };
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, locator.as_str());
+    let late = Command::SeeDeposit {
+        deposit,
+        seen: DepositSeen { locator: locator.to_string(), ..usual },
+    };
     ledger.refused(late, ErrorCode::DepositState);
     ledger.execute(see(4)).unwrap();
 }

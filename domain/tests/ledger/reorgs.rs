@@ -57,8 +57,8 @@ fn a_restored_reservation_cannot_take_a_free_utxo() {
     let mut ledger = ledger_with_spent_change();
     // The spent outpoint is reported as a deposit, which makes it a free UTXO. Restoring transfer
     // 2's reservation would then count it twice.
-    let seen = DepositSeen { place: change().to_string(), ..seen(LTC_WALLET, 9, 5_000).1 };
-    let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &seen.place);
+    let seen = DepositSeen { locator: change().to_string(), ..seen(LTC_WALLET, 9, 5_000).1 };
+    let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.refused(undo(2), ErrorCode::WalletReserved);

@@ -93,7 +93,7 @@ fn ready() -> TestLedger {
     ledger.execute(Command::DeriveAddress { wallet: LTC_WALLET, derived }).unwrap();
     let (_, usual) = seen(LTC_WALLET, 9, 50_000);
     let seen = strongroom_domain::deposit::DepositSeen { account: BYSTANDER, address: at, ..usual };
-    let deposit = strongroom_domain::DepositId::derive(Network::LITECOIN_REGTEST, &seen.place);
+    let deposit = strongroom_domain::DepositId::derive(Network::LITECOIN_REGTEST, &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger
@@ -542,14 +542,20 @@ fn a_token_balance_above_the_minimum_is_swept_in_full() {
     // The transaction pays the successor's address, but must not be credited as a deposit.
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);
-    let place = format!("{}#3", signed.transaction);
-    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &place);
+    let locator = format!("{}#3", signed.transaction);
+    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &locator);
     let account = AccountId::derive(CLIENT, tokens::usdc());
     let wallet = NEW_ETH;
     let address = to_eth();
     let asset = tokens::usdc();
-    let seen =
-        strongroom_domain::deposit::DepositSeen { wallet, address, account, asset, place, ..usual };
+    let seen = strongroom_domain::deposit::DepositSeen {
+        wallet,
+        address,
+        account,
+        asset,
+        locator,
+        ..usual
+    };
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalTransfer);
 }
 
@@ -567,10 +573,10 @@ fn a_rotation_transfer_cannot_be_recorded_as_a_deposit() {
     let seen = strongroom_domain::deposit::DepositSeen {
         wallet: NEW_ETH,
         address: to_eth(),
-        place: signed.transaction.to_string(),
+        locator: signed.transaction.to_string(),
         ..usual
     };
-    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &seen.place);
+    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &seen.locator);
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalTransfer);
 }
 

@@ -76,10 +76,10 @@ fn token_deposit(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let seen = DepositSeen {
         account: token_account(),
         asset: usdc(),
-        place: format!("{}#7", txid(n)),
+        locator: format!("{}#7", txid(n)),
         ..usual
     };
-    (DepositId::derive(ETH.network(), &seen.place), seen)
+    (DepositId::derive(ETH.network(), &seen.locator), seen)
 }
 
 /// Records and credits USDC deposit `n`.

@@ -51,7 +51,7 @@ pub static DEPOSITS: Projection = Projection {
              credited what a comparison with the blockchain found.",
         ),
         Column::text(
-            "place",
+            "locator",
             "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0",
             "Where the payment is on the blockchain: a transaction's id, and the output's number \
              if transactions have outputs, or for a token `#` and the number of its log in the \
@@ -92,7 +92,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         E::DepositSeen(seen) => rows.insert(json!({
             "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
             "account": seen.account, "address": seen.address, "asset": seen.asset,
-            "amount": seen.amount, "origin": seen.origin, "place": seen.place,
+            "amount": seen.amount, "origin": seen.origin, "locator": seen.locator,
             "block_height": seen.block.height, "block_hash": seen.block.hash,
             "state": "confirming", "changed_at": happened.time,
         })),

@@ -87,10 +87,11 @@ fn deposit_tokens(ledger: &mut TestLedger) {
     let min_sweep = Amount::new(1);
     policy.tokens.0.insert(usdc(), Token { id, decimals: 6, min_sweep, closed: false });
     ledger.pass_policy(policy);
-    let place = format!("{}#7", Digest([3; 32]));
-    let deposit = DepositId::derive(ETH.network, &place);
+    let locator = format!("{}#7", Digest([3; 32]));
+    let deposit = DepositId::derive(ETH.network, &locator);
     let account = AccountId::derive(CLIENT, usdc());
-    let seen = DepositSeen { account, asset: usdc(), place, ..ledger.deposit_seen(ETH, 3, TOKENS) };
+    let seen =
+        DepositSeen { account, asset: usdc(), locator, ..ledger.deposit_seen(ETH, 3, TOKENS) };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
 }

@@ -19,8 +19,8 @@ pub(crate) struct Payment {
     pub(crate) amount: Amount,
     /// A transfer's destination, or a deposit's source addresses. Empty if they are unknown.
     pub(crate) outside_addresses: Vec<Address>,
-    /// A deposit's place on the chain, which begins with its transaction.
-    pub(crate) place: Option<String>,
+    /// A deposit's locator on the chain, which begins with its transaction.
+    pub(crate) locator: Option<String>,
 }
 
 impl Payment {
@@ -37,7 +37,7 @@ impl Payment {
                     asset: intent.asset,
                     amount: intent.amount,
                     outside_addresses: vec![intent.destination.clone()],
-                    place: None,
+                    locator: None,
                 })
             }
             ScreeningSubject::Deposit(id) => {
@@ -49,7 +49,7 @@ impl Payment {
                     asset: seen.asset,
                     amount: seen.amount,
                     outside_addresses: seen.source_addresses.iter().flatten().cloned().collect(),
-                    place: Some(seen.place.clone()),
+                    locator: Some(seen.locator.clone()),
                 })
             }
             ScreeningSubject::Address { .. } => None,

@@ -150,7 +150,7 @@ impl Gate {
         };
         // Rounded down to satoshis.
         let amount = Amount::new(invoice.amt_paid_msat.units() / 1_000);
-        let arrival = GateDeposit { to, amount, place: hash.clone() };
+        let arrival = GateDeposit { to, amount, locator: hash.clone() };
         let kind = ChangeKind::Arrival(&arrival);
         let payment = Some(hash.as_str());
         Ok(self.journal.record(&[Change { hash: &invoice.r_preimage, kind, payment }])?)
@@ -199,8 +199,11 @@ impl Gate {
             let outputs = transaction.output_details.iter();
             let refills = outputs.filter(move |output| output.address == self.funding.as_str());
             refills.map(move |output| {
-                let place = format!("{}:{}", transaction.tx_hash, output.output_index);
-                (transaction, GateDeposit { to: self.wallet.clone(), amount: output.amount, place })
+                let locator = format!("{}:{}", transaction.tx_hash, output.output_index);
+                (
+                    transaction,
+                    GateDeposit { to: self.wallet.clone(), amount: output.amount, locator },
+                )
             })
         })
     }

@@ -61,7 +61,7 @@ impl Gate {
         let recent = self.lnd.transactions(self.scanned.load(Ordering::Relaxed)).await?;
         let mut on_chain = self.lnd.on_chain().await?.units();
         for (_, fill) in self.refills_in(&recent) {
-            if !self.journal.has(&fill.place)? {
+            if !self.journal.has(&fill.locator)? {
                 on_chain = on_chain.saturating_sub(fill.amount.units());
             }
         }

@@ -24,7 +24,7 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS events (
         number INTEGER PRIMARY KEY,
         hash TEXT NOT NULL,
-        -- The place of an arrival, or an order's id. Each has one event.
+        -- The locator of an arrival, or an order's id. Each has one event.
         cause TEXT NOT NULL UNIQUE,
         -- Who gets an arrival. NULL if an order is done.
         address TEXT,
@@ -175,7 +175,7 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
 fn event(row: &Row<'_>) -> Result<GateEvent> {
     let to: Option<Address> = text(row, 2)?;
     let arrival = match to {
-        Some(to) => Some(GateDeposit { to, amount: amount(row, 3)?, place: row.get(4)? }),
+        Some(to) => Some(GateDeposit { to, amount: amount(row, 3)?, locator: row.get(4)? }),
         None => None,
     };
     let previous: Option<String> = row.get(5)?;
@@ -290,8 +290,8 @@ impl Journal {
         for Change { hash, kind, payment } in changes {
             // An arrival has a negative decrease, because it adds to what the node has.
             let (cause, to, amount, decrease) = match kind {
-                ChangeKind::Arrival(GateDeposit { to, amount, place }) => {
-                    (place.as_str(), Some(to.as_str()), *amount, sat(*amount).saturating_neg())
+                ChangeKind::Arrival(GateDeposit { to, amount, locator }) => {
+                    (locator.as_str(), Some(to.as_str()), *amount, sat(*amount).saturating_neg())
                 }
                 ChangeKind::Order { id, cost, paid } => {
                     (*id, None, *cost, sat(*cost).saturating_add(sat(*paid)))
@@ -330,7 +330,7 @@ impl Journal {
         Ok(last.unwrap_or_else(|| (genesis_block(), Amount::ZERO)))
     }
 
-    /// Whether this place or order has an event.
+    /// Whether this locator or order has an event.
     pub fn has(&self, cause: &str) -> Result<bool> {
         self.db().query_row(IS_KNOWN, [cause], |row| row.get(0))
     }
@@ -376,9 +376,9 @@ mod tests {
         (directory, journal)
     }
 
-    fn arrival(place: &str, amount: u128) -> GateDeposit {
+    fn arrival(locator: &str, amount: u128) -> GateDeposit {
         let to = "ab".repeat(32).parse().unwrap();
-        GateDeposit { to, amount: Amount::new(amount), place: place.to_owned() }
+        GateDeposit { to, amount: Amount::new(amount), locator: locator.to_owned() }
     }
 
     fn paid(id: &str, paid: u128, cost: u128) -> Change<'_> {

@@ -317,7 +317,7 @@ impl Gate {
         else {
             return Err(GateError::Stopped(format!("lnd hasn't canceled invoice {hash}")));
         };
-        let arrival = GateDeposit { to, amount: task.paid, place: hash.clone() };
+        let arrival = GateDeposit { to, amount: task.paid, locator: hash.clone() };
         let order = ChangeKind::Order { id: &task.id, cost: Amount::ZERO, paid: task.paid };
         let changes = [ChangeKind::Arrival(&arrival), order];
         let changes = changes.map(|kind| Change { hash: &invoice.r_preimage, kind, payment: None });

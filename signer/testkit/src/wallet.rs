@@ -154,7 +154,7 @@ impl TestWallet {
     /// running them.
     pub fn deposit_commands(&self) -> (Utxo, Command, Command) {
         let txid = Uuid::now_v7().simple().to_string().repeat(2);
-        let (place, amount) = match self.network.funds() {
+        let (locator, amount) = match self.network.funds() {
             FundsModel::Utxo => (format!("{txid}:0"), Amount::new(COIN)),
             FundsModel::AccountWithMarker | FundsModel::NodeBalance => {
                 unreachable!("no test runs there")
@@ -163,7 +163,7 @@ impl TestWallet {
                 (txid.clone(), Amount::new(ETHER))
             }
         };
-        let deposit = DepositId::derive(self.network, &place);
+        let deposit = DepositId::derive(self.network, &locator);
         let seen = DepositSeen {
             wallet: self.id,
             address: self.deposit.clone(),
@@ -171,7 +171,7 @@ impl TestWallet {
             asset: self.network.native_asset(),
             amount,
             origin: DepositOrigin::Payment,
-            place,
+            locator,
             block: BlockRef { height: 7, hash: txid.clone().into() },
             source_addresses: Some([strange_address(self.network)].into()),
         };

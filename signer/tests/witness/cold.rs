@@ -153,12 +153,12 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
         input: vec![input],
         output: vec![TxOut { value, script_pubkey: to.script() }],
     };
-    let place = format!("{}:0", transaction.compute_txid());
+    let locator = format!("{}:0", transaction.compute_txid());
     let asset = NETWORK.native_asset();
     let amount = Amount::new(COIN);
-    let utxo = Utxo::new(place.parse().unwrap(), amount, DEPOSIT);
+    let utxo = Utxo::new(locator.parse().unwrap(), amount, DEPOSIT);
     let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string().into() };
-    let deposit = DepositId::derive(NETWORK, &place);
+    let deposit = DepositId::derive(NETWORK, &locator);
     let wallet = WALLET;
     let account = ACCOUNT;
     let origin = DepositOrigin::Payment;
@@ -170,7 +170,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
         asset,
         amount,
         origin,
-        place,
+        locator,
         block,
         source_addresses,
     };

@@ -77,7 +77,7 @@ impl Spending {
 pub(crate) struct TrueChain {
     /// `None` on Bitcoin.
     pub(crate) chain_id: Option<u64>,
-    /// By the place of each on its chain.
+    /// By the locator of each on its chain.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     signed: Vec<Spending>,
     /// What transactions in blocks have used.

@@ -422,7 +422,7 @@ impl Heist {
         let network = self.cast.layout.network;
         let derived = log.state.wallets[&wallet].active().ok()?.addresses.get(address)?;
         let account = account_in(asset, derived.account?);
-        let place = hex::encode(self.random.r#gen::<[u8; 32]>())
+        let locator = hex::encode(self.random.r#gen::<[u8; 32]>())
             + if self.cast.has_utxos() {
                 ":0"
             } else if asset.is_native() {
@@ -430,7 +430,7 @@ impl Heist {
             } else {
                 "#7"
             };
-        let deposit = DepositId::derive(network, &place);
+        let deposit = DepositId::derive(network, &locator);
         let seen = DepositSeen {
             wallet,
             address: address.clone(),
@@ -438,7 +438,7 @@ impl Heist {
             asset,
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
-            place: place.clone(),
+            locator: locator.clone(),
             block: block(),
             source_addresses: Some([self.cast.payees[0].clone()].into()),
         };
@@ -451,7 +451,7 @@ impl Heist {
                 symbol: asset.symbol(),
                 amount,
             };
-            self.past.judge.chain.deposits.insert(place, real);
+            self.past.judge.chain.deposits.insert(locator, real);
             self.past.deposits.push(seen.clone());
             self.submit(Command::SeeDeposit { deposit, seen });
         } else {

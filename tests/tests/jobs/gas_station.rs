@@ -52,12 +52,12 @@ async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Am
     let wallet = TestWallet { id: wallet, network: ETHEREUM, account: coins, address };
     for (asset, amount) in amounts {
         let transaction = format!("{number:064x}");
-        let (account, place) = if asset.is_native() {
+        let (account, locator) = if asset.is_native() {
             (coins, transaction)
         } else {
             (AccountId::derive(client, *asset), format!("{transaction}#0"))
         };
-        let native = wallet.deposit(place, amount.units());
+        let native = wallet.deposit(locator, amount.units());
         bus.credit(DepositSeen { account, asset: *asset, ..native }).await;
     }
     wallet.address

@@ -179,7 +179,7 @@ fn funding() -> Vec<Command> {
             asset,
             amount: Amount::new(COIN),
             origin: DepositOrigin::Payment,
-            place: outpoint(utxo).to_string(),
+            locator: outpoint(utxo).to_string(),
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             source_addresses: None,
         };

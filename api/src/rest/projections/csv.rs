@@ -26,7 +26,7 @@ static EXPORTED: &[(&Projection, &str)] = &[
     ),
     (
         &DEPOSITS,
-        "seen_at client_label asset amount value currency state address wallet_label place client deposit",
+        "seen_at client_label asset amount value currency state address wallet_label locator client deposit",
     ),
     (
         &PROPOSALS,

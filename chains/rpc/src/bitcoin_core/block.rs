@@ -64,7 +64,7 @@ impl Block {
             for output in transaction.outputs.iter().filter(|output| output.value > 0) {
                 let to = address_of_script(chain, &output.script_pubkey);
                 let Some(to) = to.filter(&mut *is_ours) else { continue };
-                let place = format!("{}:{}", transaction.id, output.index);
+                let locator = format!("{}:{}", transaction.id, output.index);
                 let asset = chain.network.native_asset();
                 let amount = Amount::new(output.value.into());
                 let source_addresses = source_addresses.clone();
@@ -73,7 +73,7 @@ impl Block {
                     asset,
                     amount,
                     origin,
-                    place,
+                    locator,
                     source_addresses,
                 });
             }

@@ -154,10 +154,10 @@ impl CardanoNode {
                         ));
                     }
                     Err(unknown) => {
-                        let place = output.index;
+                        let index = output.index;
                         tracing::error!(
                             transaction = id.as_str(),
-                            place,
+                            index,
                             "output with an unlisted token or a reference script is not credited"
                         );
                         ignored.extend(unknown);
@@ -263,7 +263,7 @@ fn payments_in<'a>(
     let outpoint = format!("{transaction}:{}", output.index);
     // The native asset sorts first, so reversing puts it last.
     sums.into_iter().rev().map(move |(asset, amount)| {
-        let place = if asset.is_native() {
+        let locator = if asset.is_native() {
             outpoint.clone()
         } else {
             DepositSeen::token_locator(&outpoint, asset)
@@ -271,7 +271,7 @@ fn payments_in<'a>(
         let to = to.clone();
         let origin = DepositOrigin::Payment;
         let source_addresses = source_addresses.cloned();
-        IncomingPayment { to, asset, amount, origin, place, source_addresses }
+        IncomingPayment { to, asset, amount, origin, locator, source_addresses }
     })
 }
 
@@ -307,7 +307,7 @@ mod tests {
         let to = "addr1own".parse().unwrap();
         let arrivals = payments_in(&"id".into(), &paid, &to, None, sums);
         let arrivals: Vec<_> = arrivals
-            .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place))
+            .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator))
             .collect();
         let native = (NETWORK.native_asset(), 1_200_000, "id:3".to_owned());
         assert_eq!(arrivals, [(usdx, 250, "id:3#usdx".to_owned()), native]);

@@ -267,8 +267,8 @@ fn an_unrecorded_utxo_is_a_discrepancy_once_it_is_confirmed() {
 
 /// Returns the stream and the first event of a deposit of 70 at `outpoint(9)`.
 fn seen(asset: Asset) -> (Stream, DepositSeen) {
-    let place = outpoint(9).to_string();
-    let deposit = DepositId::derive(asset.network(), &place);
+    let locator = outpoint(9).to_string();
+    let deposit = DepositId::derive(asset.network(), &locator);
     let seen = DepositSeen {
         wallet: WALLET,
         address: "rltc1qours".parse().unwrap(),
@@ -276,7 +276,7 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
         asset,
         amount: Amount::new(70),
         origin: DepositOrigin::Payment,
-        place,
+        locator,
         block: BlockRef { height: 1, hash: "00".repeat(32).into() },
         source_addresses: None,
     };

@@ -106,13 +106,13 @@ impl EthereumNode {
                 let amount = uses.saturating_sub(sources);
                 if !amount.is_zero() {
                     // The `call.` prefix keeps an all-digit symbol from colliding with a log index.
-                    let place = format!("{id}#call.{}", asset.symbol().to_lowercase());
+                    let locator = format!("{id}#call.{}", asset.symbol().to_lowercase());
                     let paid = Payment { asset, to: caller.clone(), amount };
                     // A third party can send the native asset through a contract in the same block,
                     // so its source is unknown.
                     payments.add(
                         paid,
-                        place,
+                        locator,
                         (!asset.is_native()).then(|| [contract.clone()].into()),
                     );
                 }

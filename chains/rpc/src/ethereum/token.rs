@@ -147,7 +147,7 @@ pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid
     let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));
     let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
     for (number, log) in transfers.enumerate() {
-        let place = format!("{transaction}#{number}");
+        let locator = format!("{transaction}#{number}");
         let movements = log.movements(payments.network);
         let is_batch = movements.len() > 1;
         for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
@@ -161,8 +161,8 @@ pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid
                 payments.ignored.insert(log.address.clone());
                 continue;
             };
-            let place = if is_batch { format!("{place}.{index}") } else { place.clone() };
-            payments.add(Payment { asset, to, amount }, place, Some([from].into()));
+            let locator = if is_batch { format!("{locator}.{index}") } else { locator.clone() };
+            payments.add(Payment { asset, to, amount }, locator, Some([from].into()));
         }
     }
 }

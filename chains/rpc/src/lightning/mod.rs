@@ -136,15 +136,15 @@ impl ChainNode for LightningNode {
             }
             let Some(event) = self.event(height).await? else { return Ok(None) };
             // `arrival` is the incoming payment, or `None` if the event is a completed instruction.
-            // `place` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
+            // `locator` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
             // an on-chain payment to the node.
-            if let Some(GateDeposit { to, amount, place }) = event.arrival
+            if let Some(GateDeposit { to, amount, locator }) = event.arrival
                 && (payments.is_ours)(&to)
             {
                 // A Lightning payment doesn't identify its payer.
                 payments.add(
                     Payment { asset: self.network.native_asset(), to, amount },
-                    place,
+                    locator,
                     None,
                 );
             }

@@ -241,11 +241,11 @@ fn add(
     payment: Payment,
 ) {
     let Some(signature) = transaction.transaction.signatures.first() else { return };
-    let place = format!("{signature}#{index}");
+    let locator = format!("{signature}#{index}");
     // Only the transaction's signers can have paid.
     let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
     let source_addresses = Some(signers.map(|account| account.pubkey.clone()).collect());
-    payments.add(payment, place, source_addresses);
+    payments.add(payment, locator, source_addresses);
 }
 
 #[cfg(test)]
@@ -290,7 +290,7 @@ mod tests {
         add_tokens(&mut payments, &transaction);
         let arrivals = payments.arrivals.into_iter();
         let arrivals =
-            arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place));
+            arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator));
         (arrivals.collect(), payments.ignored.len())
     }
 

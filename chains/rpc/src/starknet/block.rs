@@ -181,9 +181,9 @@ impl StarknetNode {
                     continue;
                 };
                 if let Some(asset) = asset_of(tokens, self.network, &token.0) {
-                    let place = format!("{}#{number}", receipt.transaction_hash.id());
+                    let locator = format!("{}#{number}", receipt.transaction_hash.id());
                     let source_addresses = encode(&from.0).ok().map(|from| [from].into());
-                    payments.add(Payment { asset, to, amount }, place, source_addresses);
+                    payments.add(Payment { asset, to, amount }, locator, source_addresses);
                 } else {
                     payments.ignored.extend(encode(&token.0));
                 }

@@ -43,9 +43,9 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
     let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
     let describe =
-        |IncomingPayment { place, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
+        |IncomingPayment { locator, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
             let from = source_addresses.as_ref().unwrap().first().unwrap();
-            format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
+            format!("{locator} {asset} {} {from} {to}", amount.units()).to_lowercase()
         };
     let deposits = block.arrivals.iter().filter(|arrival| !arrival.asset.is_native());
     assert_eq!(json!(deposits.map(describe).collect::<Vec<_>>()), vector["deposits"]);
@@ -76,7 +76,7 @@ async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
     let valid = block.arrivals.pop().unwrap();
     // A malformed transfer log still consumes an index in the transaction.
     let index = u8::from(!topics.is_empty());
-    assert_eq!((valid.place, valid.amount.units()), (format!("{hash}#{index}"), 9));
+    assert_eq!((valid.locator, valid.amount.units()), (format!("{hash}#{index}"), 9));
     block.arrivals.iter().map(|arrival| arrival.amount.units()).collect()
 }
 

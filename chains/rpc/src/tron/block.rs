@@ -320,9 +320,13 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
         }
         match asset_of(payments.tokens, payments.network, &moved.contract) {
             Some(asset) => {
-                let place = format!("{}#{number}", outcome.id.0);
+                let locator = format!("{}#{number}", outcome.id.0);
                 let source_addresses = encode(&moved.from).ok().map(|from| [from].into());
-                payments.add(Payment { asset, to, amount: moved.amount }, place, source_addresses);
+                payments.add(
+                    Payment { asset, to, amount: moved.amount },
+                    locator,
+                    source_addresses,
+                );
             }
             None => drop(payments.ignored.insert(contract)),
         }
@@ -384,11 +388,11 @@ mod tests {
             add_tokens(&mut payments, &outcome);
             let arrivals = payments.arrivals.into_iter();
             let arrivals =
-                arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place));
+                arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator));
             (arrivals.collect::<Vec<_>>(), payments.ignored.len())
         };
-        let place = format!("{}#2", "0a".repeat(32));
-        assert_eq!(deposits(&admitted, outcome(None)), (vec![(usdt, 7, place)], 0));
+        let locator = format!("{}#2", "0a".repeat(32));
+        assert_eq!(deposits(&admitted, outcome(None)), (vec![(usdt, 7, locator)], 0));
         assert_eq!(deposits(&Tokens::default(), outcome(None)), (vec![], 1));
         assert_eq!(deposits(&admitted, outcome(Some("FAILED"))), (vec![], 0));
     }

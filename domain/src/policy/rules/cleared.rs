@@ -255,7 +255,7 @@ mod tests {
             asset: LTC,
             amount: Amount::new(100),
             origin: DepositOrigin::Payment,
-            place: "place".to_owned(),
+            locator: "locator".to_owned(),
             block: BlockRef { height: 1, hash: "hash".into() },
             source_addresses: None,
         };

@@ -51,7 +51,7 @@ impl ProposalAction for CreditDiscrepancy {
             asset,
             amount,
             origin: DepositOrigin::Discrepancy,
-            place: format!("discrepancy-{discrepancy}"),
+            locator: format!("discrepancy-{discrepancy}"),
             block: block.clone(),
             source_addresses: None,
         };

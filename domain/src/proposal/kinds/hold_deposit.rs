@@ -130,7 +130,7 @@ pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> M
         .field("Deposit of:", quantity(state, seen.amount, seen.asset))
         .field("At address:", &seen.address)
         .field("On:", state.network_of(seen.wallet).unwrap_or(seen.asset.network()))
-        .field("In:", &seen.place)
+        .field("In:", &seen.locator)
         .field("To account:", names.id(LabelTarget::Account(seen.account)))
         .field("Deposit:", id)
 }

@@ -60,8 +60,8 @@ impl Question {
 pub enum ScreeningQuery {
     /// An external address, which pays or is paid.
     Address { network: Network, address: Address },
-    /// A payment to an address of ours. `place` begins with its transaction.
-    Deposit { network: Network, place: String, to: Address },
+    /// A payment to an address of ours. `locator` begins with its transaction.
+    Deposit { network: Network, locator: String, to: Address },
     Name {
         person: Person,
         /// Entries of sanctions lists that are similar, but false positives, as officers found.
@@ -102,8 +102,8 @@ impl ScreenedPayment {
         let addresses = payment.outside_addresses.into_iter();
         let mut queries: Vec<_> =
             addresses.map(|address| ScreeningQuery::Address { network, address }).collect();
-        if let Some(place) = payment.place {
-            queries.push(ScreeningQuery::Deposit { network, place, to: payment.address });
+        if let Some(locator) = payment.locator {
+            queries.push(ScreeningQuery::Deposit { network, locator, to: payment.address });
         }
         Some(Self { client: payment.client, queries })
     }

@@ -204,7 +204,7 @@ fn has_proven(messages: &[StoredMessage], id: DepositId) -> bool {
     })
 }
 
-/// The id of the transaction in a deposit's place, without `0x`, as counterparty VASPs may write it.
+/// The id of the transaction in a deposit's locator, without `0x`, as counterparty VASPs may write it.
 fn transaction_id(transaction: &str) -> &str {
     let end = transaction.find([':', '#']).unwrap_or(transaction.len());
     transaction.get(..end).unwrap_or_default().trim_start_matches("0x")
@@ -217,7 +217,7 @@ fn origin(
     decimals: u8,
     identifiers: &Identifiers,
 ) -> Origin {
-    let deposit_transaction = transaction_id(payment.place.as_deref().unwrap_or_default());
+    let deposit_transaction = transaction_id(payment.locator.as_deref().unwrap_or_default());
     let mut by_amount = Origin::Unknown;
     for ReceivedInquiry { record, tls_key, inquiry, .. } in inquiries(messages) {
         let about = record.to_string();

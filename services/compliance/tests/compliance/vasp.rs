@@ -516,7 +516,7 @@ impl VaspServers {
         keep_time(&mut ledger);
         let deposit = DepositId::derive(ETH.network, txid);
         let seen = DepositSeen {
-            place: txid.to_owned(),
+            locator: txid.to_owned(),
             source_addresses: Some([from.clone()].into()),
             ..ledger.deposit_seen(ETH, 3, amount)
         };

@@ -81,7 +81,7 @@ impl Chain {
             let arrivals = block.arrivals.iter();
             let deposits =
                 arrivals.filter_map(|arrival| blocks.index.deposit(state, arrival, &block.at));
-            deposits.map(|seen| (DepositId::derive(self.network, &seen.place), seen)).collect()
+            deposits.map(|seen| (DepositId::derive(self.network, &seen.locator), seen)).collect()
         }));
         blocks.deposits.insert(height, (Instant::now(), Arc::clone(&deposits)));
         Ok(deposits)

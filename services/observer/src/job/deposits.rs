@@ -84,7 +84,7 @@ impl Observer {
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
                 // The rules also refuse a deposit that an open discrepancy may include, and the server can invent one.
                 let transaction =
-                    DepositId::derive(chain.network, DepositSeen::transaction(&seen.place));
+                    DepositId::derive(chain.network, DepositSeen::transaction(&seen.locator));
                 let is_disputed = !state.has_deposit_in_block(**id)
                     && !state.moved.contains(&transaction)
                     && state.reconciliation.is_blocked_by_surplus(seen.wallet, seen.asset, height);
@@ -109,7 +109,7 @@ impl Observer {
             return Ok(Next::Done);
         }
         let unrecorded = self.unrecorded_deposits(chain, height).await?;
-        let Some(DepositSeen { amount, asset, address, place, .. }) = unrecorded.first() else {
+        let Some(DepositSeen { amount, asset, address, locator, .. }) = unrecorded.first() else {
             return Ok(Next::Done);
         };
         // At the first looks, the server is probably still reading the block. Later its node may have hidden the deposit.
@@ -118,7 +118,7 @@ impl Observer {
         {
             tracing::warn!(height, %error, "the custody server wasn't told to read a block again");
         }
-        let reason = reasons::unrecorded_deposit(place, asset.amount(*amount), address);
+        let reason = reasons::unrecorded_deposit(locator, asset.amount(*amount), address);
         Ok(self.disagree(reason, memory))
     }
 
@@ -247,7 +247,7 @@ mod tests {
             asset: Network::ETHEREUM_DEV.native_asset(),
             amount: Amount::new(5),
             origin: DepositOrigin::Payment,
-            place: "place".to_owned(),
+            locator: "locator".to_owned(),
             block: BlockRef { height: 7, hash: "07".into() },
             source_addresses: Some(["payer".parse().unwrap()].into()),
         }

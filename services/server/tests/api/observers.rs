@@ -69,10 +69,10 @@ pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: Account
         let active_wallet = state.wallets.get(&wallet).unwrap().active().unwrap();
         active_wallet.addresses.deposits_from(0).next().unwrap().1.clone()
     });
-    let place = format!("{}:0", "ef".repeat(32));
+    let locator = format!("{}:0", "ef".repeat(32));
     let wallet = TestWallet { id: wallet, network: Network::LITECOIN_REGTEST, account, address };
     let block = BlockRef { height: 102, hash: "12".repeat(32).into() };
-    bus.credit(DepositSeen { block, ..wallet.deposit(place, 500_000) }).await
+    bus.credit(DepositSeen { block, ..wallet.deposit(locator, 500_000) }).await
 }
 
 impl AwaitedDeposit {

@@ -254,8 +254,8 @@ impl Shared {
         let (utxo, previous) = made(to.script(), COIN);
         let txid = utxo.outpoint.txid.to_string();
         self.previous.insert(txid.clone(), previous);
-        let place = format!("{txid}:0");
-        let deposit = DepositId::derive(NETWORK, &place);
+        let locator = format!("{txid}:0");
+        let deposit = DepositId::derive(NETWORK, &locator);
         let seen = DepositSeen {
             wallet: self.wallet.id,
             address: self.wallet.deposit.clone(),
@@ -263,7 +263,7 @@ impl Shared {
             asset: NETWORK.native_asset(),
             amount: Amount::new(COIN),
             origin: DepositOrigin::Payment,
-            place,
+            locator,
             block: BlockRef { height: 7, hash: txid.into() },
             source_addresses: None,
         };

@@ -161,11 +161,11 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
         asset: BTC,
         amount: Amount::new(amount),
         origin: DepositOrigin::Payment,
-        place: format!("{hash}:0"),
+        locator: format!("{hash}:0"),
         block: BlockRef { height: 1, hash: hash.into() },
         source_addresses: None,
     };
-    (DepositId::derive(NETWORK, &seen.place), seen)
+    (DepositId::derive(NETWORK, &seen.locator), seen)
 }
 
 fn start() -> (Cluster, Node) {

@@ -160,7 +160,7 @@ fn new_deposit(wallet: &TestWallet) -> DepositSeen {
 
 /// Records a deposit, and returns its id.
 fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
-    let deposit = DepositId::derive(seen.asset.network(), &seen.place);
+    let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
     ledger.run(Command::SeeDeposit { deposit, seen });
     deposit
 }

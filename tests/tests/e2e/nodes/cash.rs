@@ -52,7 +52,7 @@ async fn outputs_with_cashtokens_are_ignored() {
         arrivals.extend(block.arrivals);
     }
     let [arrival] = arrivals.as_slice() else { panic!("{arrivals:?}") };
-    assert_eq!((&arrival.place, arrival.amount), (&format!("{paid}:0"), Amount::new(20_000)));
+    assert_eq!((&arrival.locator, arrival.amount), (&format!("{paid}:0"), Amount::new(20_000)));
     let items = NftCandidates::new();
     let holdings = client
         .holdings(ScanScope {

@@ -71,7 +71,7 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
     assert_eq!(block.at, tip);
     assert_eq!(block.previous, client.block_hash(tip.height - 1).await.unwrap());
     let [deposit] = block.arrivals.as_slice() else { panic!("one payment") };
-    assert_eq!((&deposit.place, deposit.amount), (&txid, Amount::new(wei)));
+    assert_eq!((&deposit.locator, deposit.amount), (&txid, Amount::new(wei)));
     assert_eq!(
         (&deposit.to, &deposit.source_addresses),
         (&receiver, &Some([sender.clone()].into()))

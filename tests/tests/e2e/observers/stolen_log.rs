@@ -42,9 +42,9 @@ impl StolenLog {
 
     /// Claims that the block of a real deposit has a second one like it, and credits that if the rules allow it.
     pub(super) fn invent_deposit(&self, model: &DepositSeen) -> DepositId {
-        let place = format!("{}:0", Digest::sha256(Uuid::new_v4().as_bytes()));
-        let deposit = DepositId::derive(model.asset.network(), &place);
-        let seen = DepositSeen { place, ..model.clone() };
+        let locator = format!("{}:0", Digest::sha256(Uuid::new_v4().as_bytes()));
+        let deposit = DepositId::derive(model.asset.network(), &locator);
+        let seen = DepositSeen { locator, ..model.clone() };
         self.append(Command::SeeDeposit { deposit, seen }).unwrap();
         self.append(Command::CreditDeposit { deposit, confirmations: CONFIRMED_DEPTH }).unwrap();
         deposit

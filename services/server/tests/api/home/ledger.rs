@@ -43,8 +43,8 @@ pub(crate) async fn stock(bus: &Bus) -> Stock {
     let free_key = bus.create_key(Protocol::FrostSecp256k1Tr, generator()).await;
     let hsm_key = bus.create_key(Protocol::Pkcs11Secp256k1, generator()).await;
     let wallet = bus.create_wallet(Network::LITECOIN_REGTEST, key, Tier::Hot).await;
-    let place = format!("{}:0", "ab".repeat(32));
+    let locator = format!("{}:0", "ab".repeat(32));
     let block = BlockRef { height: 101, hash: "cd".repeat(32).into() };
-    bus.credit(DepositSeen { block, ..wallet.deposit(place, FUNDS) }).await;
+    bus.credit(DepositSeen { block, ..wallet.deposit(locator, FUNDS) }).await;
     Stock { wallet: wallet.id, account: wallet.account, free_key, hsm_key }
 }

@@ -116,10 +116,10 @@ fn check_cosigner_proof(
         approval_message::proof_of_possession(log, id, proven.epoch, active.proof_identity());
     let cosigner_set = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
-    let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
+    let key_index = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
     let descriptor = &cosigner_set.descriptor;
     let epoch = proven.epoch;
-    Ok(verify_cosigner(descriptor, place, epoch, &text, &proven.signature)?)
+    Ok(verify_cosigner(descriptor, key_index, epoch, &text, &proven.signature)?)
 }
 
 fn check_backup(state: &State, id: KeyId, backup: &BackedUp) -> Result<(), EventError> {
@@ -163,11 +163,11 @@ fn check_partial_signature(
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
     let cosigner_set = CosignerSet::from_key(wallet.key)?;
-    let place = usize::from(partial.place).checked_sub(1);
+    let key_index = usize::from(partial.place).checked_sub(1);
     let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
-    let (Some(place), Some(signatures)) = (place, signatures) else { return Err(wrong) };
+    let (Some(key_index), Some(signatures)) = (key_index, signatures) else { return Err(wrong) };
     if *unsigned.descriptor() != cosigner_set.descriptor {
         return Err(wrong);
     }
-    unsigned.check_partial(&PartialSignatures { place, signatures }).map_err(|_| wrong)
+    unsigned.check_partial(&PartialSignatures { key_index, signatures }).map_err(|_| wrong)
 }

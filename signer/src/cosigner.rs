@@ -1,7 +1,7 @@
 //! A multisig cosigner's BIP 32 master key, as used by signers and by `strongroom-signer offline`.
 //!
 //! A wallet's output descriptor lists every cosigner's public key and the threshold. A cosigner's
-//! *place* is its index in that list. The key signs only if the descriptor contains its full
+//! *key index* is its index in that list. The key signs only if the descriptor contains its full
 //! extended public key.
 
 use std::path::Path;
@@ -116,15 +116,18 @@ impl Cosigner {
     ///
     /// This compares the whole extended key, because a fingerprint is only four bytes and an
     /// attacker can copy it.
-    pub fn place(&self, descriptor: &Descriptor) -> Result<(usize, DerivationPath), CosignerError> {
+    pub fn key_index(
+        &self,
+        descriptor: &Descriptor,
+    ) -> Result<(usize, DerivationPath), CosignerError> {
         let own_fingerprint = self.fingerprint()?;
-        for (place, key) in descriptor.keys().iter().enumerate() {
+        for (key_index, key) in descriptor.keys().iter().enumerate() {
             if let KeyExpression::Extended { fingerprint, origin, .. } = key
                 && *fingerprint == own_fingerprint
                 && !origin.is_empty()
                 && self.expression(&origin.to_string())? == *key
             {
-                return Ok((place, origin.clone()));
+                return Ok((key_index, origin.clone()));
             }
         }
         Err(CosignerError::NotCosigner { fingerprint: own_fingerprint })
@@ -133,10 +136,10 @@ impl Cosigner {
     /// Signs each input with the child key of its address. The caller must have checked the
     /// transaction.
     pub fn sign(&self, unsigned: &UnsignedTx) -> Result<PartialSignatures, CosignerError> {
-        let (place, origin) = self.place(unsigned.descriptor())?;
+        let (key_index, origin) = self.key_index(unsigned.descriptor())?;
         let account = self.derive(&origin)?;
         let mut signatures = Vec::new();
-        for payload in unsigned.payloads(place) {
+        for payload in unsigned.payloads(key_index) {
             let branch = match payload.path.branch {
                 Branch::Deposit => 0,
                 Branch::Change => 1,
@@ -152,7 +155,7 @@ impl Cosigner {
                 payload.digest,
             ));
         }
-        Ok(PartialSignatures { place, signatures })
+        Ok(PartialSignatures { key_index, signatures })
     }
 
     /// Signs a proof of possession with a child key that no address uses.
@@ -162,7 +165,7 @@ impl Cosigner {
         epoch: u32,
         digest: [u8; 32],
     ) -> Result<[u8; 64], CosignerError> {
-        let (_, origin) = self.place(descriptor)?;
+        let (_, origin) = self.key_index(descriptor)?;
         let path = proof_of_possession::path(epoch);
         let key = self.derive(&origin.extend([path.change, path.index].map(ChildNumber::from)))?;
         Ok(self.sign_digest(&key, descriptor.script_type(), digest))

@@ -16,20 +16,20 @@ use bitcoin::{
 };
 use strongroom_domain::Bytes;
 
-/// Verifies that the cosigner at zero-based index `place` in the descriptor signed `message`.
+/// Verifies that the cosigner at `key_index` in the descriptor signed `message`.
 ///
 /// An extended key signs with its child `2/epoch`, and a fixed key signs directly. The signature is
 /// either 64 bytes over [`digest`] in the wallet's own scheme (low-*s* ECDSA or BIP 340) or, for
 /// extended keys only, 65 bytes over the text (BIP 137).
 pub fn verify_cosigner(
     descriptor: &Descriptor,
-    place: usize,
+    key_index: usize,
     epoch: u32,
     message: &str,
     signature: &Bytes,
 ) -> Result<(), ProofOfPossessionError> {
-    let refuse = || ProofOfPossessionError::Signature { place: place.saturating_add(1) };
-    let key = descriptor.keys().get(place).ok_or_else(refuse)?;
+    let refuse = || ProofOfPossessionError::Signature { place: key_index.saturating_add(1) };
+    let key = descriptor.keys().get(key_index).ok_or_else(refuse)?;
     let public = proving_key(key, epoch).ok_or_else(refuse)?;
     let is_valid = match (signature.array::<64>(), signature.array::<65>()) {
         (Some(signature), _) => {

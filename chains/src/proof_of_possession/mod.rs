@@ -119,8 +119,8 @@ pub fn verify_proof(
     if wanted != actual {
         return Err(ProofOfPossessionError::Count { wanted, actual });
     }
-    signatures.iter().enumerate().try_for_each(|(place, signature)| {
-        verify_cosigner(&cosigner_set.descriptor, place, epoch, message, signature)
+    signatures.iter().enumerate().try_for_each(|(key_index, signature)| {
+        verify_cosigner(&cosigner_set.descriptor, key_index, epoch, message, signature)
     })
 }
 

@@ -1,7 +1,7 @@
 //! Proofs of a multisig key. To show that the key can sign, every cosigner must give a partial
 //! signature, which the server verifies and records as soon as it arrives. The server asks the
 //! cosigners that are signers. Users must import the signatures of other devices, which may take days.
-//! A proof of reserves needs only as many signatures as a payment. A cosigner's *place* is that of its key in the
+//! A proof of reserves needs only as many signatures as a payment. A cosigner's *key index* is that of its key in the
 //! wallet's descriptor.
 
 use super::{
@@ -55,8 +55,8 @@ impl Proofs {
             return Ok(());
         }
         let missing: Vec<_> = (0..count)
-            .filter(|place| !updated.parts.contains_key(&number(*place)))
-            .map(|place| cosigner_name(&cosigner_set, place))
+            .filter(|key_index| !updated.parts.contains_key(&number(*key_index)))
+            .map(|key_index| cosigner_name(&cosigner_set, key_index))
             .collect();
         let reason = reasons::awaiting_possession_proofs(missing);
         Err(match failure {
@@ -76,8 +76,8 @@ impl Proofs {
         let missing: Vec<(SignerId, usize)> = cosigner_set
             .signers
             .iter()
-            .filter(|(_, place)| !active.parts.contains_key(&number(**place)))
-            .map(|(signer, place)| (*signer, *place))
+            .filter(|(_, key_index)| !active.parts.contains_key(&number(**key_index)))
+            .map(|(signer, key_index)| (*signer, *key_index))
             .collect();
         if missing.is_empty() {
             return Ok(None);
@@ -85,10 +85,10 @@ impl Proofs {
         let key = active.plan.key;
         let epoch = active.epoch;
         let descriptor = &cosigner_set.descriptor;
-        let verify = |place: usize, signature: Bytes| -> Result<(u16, Bytes), Reason> {
-            verify_cosigner(descriptor, place, epoch, text, &signature)
+        let verify = |key_index: usize, signature: Bytes| -> Result<(u16, Bytes), Reason> {
+            verify_cosigner(descriptor, key_index, epoch, text, &signature)
                 .map_err(|error| reasons::partial_signature_rejected().with_diagnostic(error))?;
-            Ok((number(place), signature))
+            Ok((number(key_index), signature))
         };
         let work = SessionPurpose::Proof { key, epoch };
         let responses = self.ask_signers(active, work, &missing, verify).await?;
@@ -110,10 +110,12 @@ impl Proofs {
         let unsigned = UnsignedTx::for_message(sender, text).map_err(invalid)?;
         let cosigner_set = CosignerSet::from_key(sender.key).map_err(invalid)?;
         let cosigners: Vec<_> =
-            cosigner_set.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
-        let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, Reason> {
-            let partial =
-                PartialSignatures { place, signatures: signature.array().into_iter().collect() };
+            cosigner_set.signers.iter().map(|(signer, key_index)| (*signer, *key_index)).collect();
+        let verify = |key_index: usize, signature: Bytes| -> Result<PartialSignatures, Reason> {
+            let partial = PartialSignatures {
+                key_index,
+                signatures: signature.array().into_iter().collect(),
+            };
             unsigned
                 .check_partial(&partial)
                 .map_err(|error| reasons::partial_signature_rejected().with_diagnostic(error))?;
@@ -133,7 +135,7 @@ impl Proofs {
     }
 
     /// Asks these cosigners at the same time, after enough witnesses have cosigned the log. `verify` gets
-    /// each signature with its cosigner's place.
+    /// each signature with its cosigner's key index.
     async fn ask_signers<T>(
         &self,
         active: &ActiveKey,
@@ -146,9 +148,9 @@ impl Proofs {
         let responses = join_all(requests.collect::<Vec<_>>()).await;
         let mut signatures = Vec::new();
         let mut failure = None;
-        for ((signer, place), response) in cosigners.iter().zip(responses) {
+        for ((signer, key_index), response) in cosigners.iter().zip(responses) {
             let named = |error| reasons::signer_problem(*signer, error);
-            match response.and_then(|signature| verify(*place, signature).map_err(named)) {
+            match response.and_then(|signature| verify(*key_index, signature).map_err(named)) {
                 Ok(verified) => signatures.push(verified),
                 Err(reason) => failure = failure.or(Some(reason)),
             }
@@ -157,20 +159,20 @@ impl Proofs {
     }
 }
 
-/// Returns a place's number in the log and in messages, which count from 1.
-fn number(place: usize) -> u16 {
-    u16::try_from(place.saturating_add(1)).unwrap_or(u16::MAX)
+/// Returns the place of a key index: its number in the log and in messages, which count from 1.
+fn number(key_index: usize) -> u16 {
+    u16::try_from(key_index.saturating_add(1)).unwrap_or(u16::MAX)
 }
 
-/// Returns all partial signatures in the order of their places, or `None` if one is missing.
+/// Returns all partial signatures in the order of their key indexes, or `None` if one is missing.
 fn all_signatures(active: &ActiveKey, count: usize) -> Option<Vec<Bytes>> {
-    (0..count).map(|place| active.parts.get(&number(place)).cloned()).collect()
+    (0..count).map(|key_index| active.parts.get(&number(key_index)).cloned()).collect()
 }
 
-fn cosigner_name(cosigner_set: &CosignerSet, place: usize) -> Reason {
-    match (cosigner_set.name(place), cosigner_set.signer(place)) {
+fn cosigner_name(cosigner_set: &CosignerSet, key_index: usize) -> Reason {
+    match (cosigner_set.name(key_index), cosigner_set.signer(key_index)) {
         (Some(name), _) => reasons::external_cosigner(name),
         (None, Some(signer)) => reasons::own_cosigner(signer),
-        (None, None) => reasons::unnamed_cosigner(number(place)),
+        (None, None) => reasons::unnamed_cosigner(number(key_index)),
     }
 }

@@ -58,7 +58,7 @@ pub struct MultisigAttempt {
     pub number: u32,
     cosigner_set: CosignerSet,
     unsigned: UnsignedTx,
-    /// By the cosigner's place in the descriptor, counted from 0.
+    /// By the cosigner's key index in the descriptor, counted from 0.
     partials: BTreeMap<usize, PartialSignatures>,
 }
 
@@ -147,7 +147,7 @@ impl StoredAttempt {
             let partial = from_log(*place, signatures);
             let valid = partial.filter(|partial| unsigned.check_partial(partial).is_ok());
             let partial = valid.ok_or(PsbtError::Partial { place: *place })?;
-            Ok((partial.place, partial))
+            Ok((partial.key_index, partial))
         });
         let partials = partials.collect::<Result<_, PsbtError>>()?;
         let cosigner_set = CosignerSet::from_key(&self.key)?;
@@ -176,7 +176,7 @@ impl MultisigAttempt {
     pub fn new_partials(&self, psbt: &[u8]) -> Result<Vec<PartiallySigned>, PsbtError> {
         let partials = self.unsigned.partials(psbt)?.into_iter();
         let mut new = Vec::new();
-        for partial in partials.filter(|partial| !self.partials.contains_key(&partial.place)) {
+        for partial in partials.filter(|partial| !self.partials.contains_key(&partial.key_index)) {
             self.unsigned.check_partial(&partial)?;
             new.extend(to_log(self.number, &partial));
         }
@@ -189,8 +189,8 @@ impl MultisigAttempt {
     }
 
     fn has_signed(&self, signer: SignerId) -> bool {
-        let place = self.cosigner_set.signers.get(&signer);
-        place.is_some_and(|place| self.partials.contains_key(place))
+        let key_index = self.cosigner_set.signers.get(&signer);
+        key_index.is_some_and(|key_index| self.partials.contains_key(key_index))
     }
 
     /// Puts the signatures into the transaction, which is then complete.
@@ -201,24 +201,24 @@ impl MultisigAttempt {
 }
 
 fn cosigners(cosigner_set: &CosignerSet, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
-    let cosigner = |place: usize| Cosigner {
-        place: place.saturating_add(1),
-        name: cosigner_set.name(place).cloned(),
-        signer: cosigner_set.signer(place),
-        signed: signed.contains(&place),
+    let cosigner = |key_index: usize| Cosigner {
+        place: key_index.saturating_add(1),
+        name: cosigner_set.name(key_index).cloned(),
+        signer: cosigner_set.signer(key_index),
+        signed: signed.contains(&key_index),
     };
     (0..cosigner_set.descriptor.keys().len()).map(cosigner).collect()
 }
 
 /// The log counts places from 1, the descriptor from 0.
 fn from_log(place: u16, signatures: &[Bytes]) -> Option<PartialSignatures> {
-    let place = usize::from(place).checked_sub(1)?;
+    let key_index = usize::from(place).checked_sub(1)?;
     let signatures = signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>()?;
-    Some(PartialSignatures { place, signatures })
+    Some(PartialSignatures { key_index, signatures })
 }
 
 fn to_log(attempt: u32, partial: &PartialSignatures) -> Option<PartiallySigned> {
-    let place = u16::try_from(partial.place.checked_add(1)?).ok()?;
+    let place = u16::try_from(partial.key_index.checked_add(1)?).ok()?;
     let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec())).collect();
     Some(PartiallySigned { attempt, place, signatures })
 }
@@ -301,7 +301,7 @@ impl Transfers {
                         })?;
                         let command = Command::RecordPartial { transfer: id, partial: logged };
                         self.execute(command).await?;
-                        attempt.partials.insert(partial.place, partial);
+                        attempt.partials.insert(partial.key_index, partial);
                         has_recorded = true;
                     }
                     Err(SignerFailure::Refused(refusal)) => {
@@ -385,8 +385,10 @@ impl Transfers {
         // The signer may only be broken, so an invalid signature counts like none, and others are asked instead.
         let invalid = || SignerFailure::Unavailable(reasons::partial_signature_rejected());
         let partial = self.sign_alone(attempts, signer, position).await.and_then(|signatures| {
-            let place = attempt.cosigner_set.signers.get(&signer).copied().ok_or_else(invalid)?;
-            let partial = PartialSignatures { place, signatures: signatures.ok_or_else(invalid)? };
+            let key_index =
+                attempt.cosigner_set.signers.get(&signer).copied().ok_or_else(invalid)?;
+            let partial =
+                PartialSignatures { key_index, signatures: signatures.ok_or_else(invalid)? };
             attempt.unsigned.check_partial(&partial).map_err(|_| invalid())?;
             Ok(partial)
         });
@@ -402,7 +404,7 @@ impl Transfers {
         key: &ActiveKey,
         signing: &mut Signing,
     ) -> Result<Next, StepError> {
-        let has_not_signed = |place: &usize| !attempt.partials.contains_key(place);
+        let has_not_signed = |key_index: &usize| !attempt.partials.contains_key(key_index);
         let mut signers = key.signers();
         signers.retain(|id| {
             !attempts.refused.contains(id)
@@ -412,7 +414,7 @@ impl Transfers {
             .cosigner_set
             .cosigners
             .iter()
-            .filter(|(_, place)| has_not_signed(place))
+            .filter(|(_, key_index)| has_not_signed(key_index))
             .map(|(name, _)| name.clone())
             .collect();
         let signed = attempt.partials.len();

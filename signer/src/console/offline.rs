@@ -2,8 +2,8 @@
 //!
 //! Unlike an air-gapped signer, it doesn't follow the event log: it works from a wallet descriptor
 //! and PSBTs alone. The key's mnemonic is shown once, on a terminal, and the user must type a
-//! transaction's amount and fee before the key signs it. A cosigner's `place` is its index among
-//! the descriptor's keys.
+//! transaction's amount and fee before the key signs it. A cosigner's `key_index` is its index
+//! among the descriptor's keys.
 
 use std::{
     io::{IsTerminal, Write, stdout},
@@ -270,7 +270,7 @@ fn restore(file: &File) -> Result<(), Failure> {
 fn sign(arguments: &Sign) -> Result<(), Failure> {
     let key = open(&arguments.key)?;
     let descriptor = arguments.wallet.read()?;
-    let (place, _) = key.place(&descriptor)?;
+    let (key_index, _) = key.key_index(&descriptor)?;
     let chain = Chain::for_network(arguments.wallet.network)?;
     let psbt = decode_psbt(read_file(&arguments.psbt)?)?;
     let offered = PartlySigned::read(chain, &descriptor, &psbt)?;
@@ -280,14 +280,14 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     for signed in offered.signatures.keys() {
         writeln!(out, "cosigner {} has already signed", signed.saturating_add(1))?;
     }
-    writeln!(out, "you are cosigner {}", place.saturating_add(1))?;
+    writeln!(out, "you are cosigner {}", key_index.saturating_add(1))?;
     writeln!(out, "Type `{}` to sign:", review.confirmation)?;
     if read_answer()?.trim() != review.confirmation {
         return Err(format!("nothing was signed: you didn't type `{}`", review.confirmation).into());
     }
     let mut parts = offered.unsigned.partials(&psbt).unwrap_or_default();
     // The new signature replaces any earlier one from this cosigner.
-    parts.retain(|part| part.place != place);
+    parts.retain(|part| part.key_index != key_index);
     parts.push(key.sign(&offered.unsigned)?);
     let signed = offered.unsigned.psbt_with(&parts)?;
     write_durably(&arguments.out, signed.as_slice(), IfExists::Keep)?;
@@ -301,14 +301,14 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
     let proving: ProofOfPossessionMessage =
         String::from_utf8(read_file(&arguments.message)?)?.parse()?;
     let key = open(&arguments.key)?;
-    let (place, _) = key.place(&proving.descriptor)?;
+    let (key_index, _) = key.key_index(&proving.descriptor)?;
     let mut out = std::io::stderr();
     writeln!(out, "Key {} is for wallets that need", proving.key)?;
     let needed = proving.descriptor.threshold();
     let keys = proving.descriptor.keys();
     writeln!(out, "{needed} of these {} cosigners:", keys.len())?;
     for (index, cosigner) in keys.iter().enumerate() {
-        let suffix = if index == place { "  (yours)" } else { "" };
+        let suffix = if index == key_index { "  (yours)" } else { "" };
         writeln!(out, "{:>3}  {cosigner}{suffix}", index.saturating_add(1))?;
     }
     writeln!(out, "Signing this message moves no funds. Type `prove` to sign it:")?;
@@ -318,7 +318,7 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
     let digest = proof_of_possession::digest(&proving.message);
     let signature = key.prove(&proving.descriptor, proving.epoch, digest)?;
     let proof = serde_json::json!({
-        "place": place.saturating_add(1), "signature": hex::encode(signature),
+        "place": key_index.saturating_add(1), "signature": hex::encode(signature),
     });
     writeln!(stdout(), "{proof}")?;
     Ok(())

@@ -3,7 +3,7 @@
 //!
 //! Each cosigner holds a complete key of its own, in an HSM or as a seed in an encrypted file. The
 //! wallet's descriptor lists the cosigners' public keys in a fixed order and determines its
-//! addresses. A cosigner's *place* is its zero-based index in that list.
+//! addresses. A cosigner's *key index* is its zero-based index in that list.
 
 use strongroom_chains::{
     DevicePublicKey, Sender,
@@ -157,17 +157,17 @@ impl Signer {
         self.share_name(key, SEED_EPOCH).path(&self.directory).exists()
     }
 
-    /// Returns this signer's place in the descriptor, and its key.
+    /// Returns this signer's key index in the descriptor, and its key.
     fn own_key(
         &self,
         key: KeyId,
         cosigner_set: &CosignerSet,
     ) -> Result<(usize, OwnKey), SignerRequestError> {
-        let place = *cosigner_set.signers.get(&self.id).ok_or_else(not_a_participant)?;
-        match cosigner_set.descriptor.keys().get(place) {
+        let key_index = *cosigner_set.signers.get(&self.id).ok_or_else(not_a_participant)?;
+        match cosigner_set.descriptor.keys().get(key_index) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = DevicePublicKey::Secp256k1(point.serialize());
-                Ok((place, OwnKey::Hsm(HsmKey { id: key.0, public })))
+                Ok((key_index, OwnKey::Hsm(HsmKey { id: key.0, public })))
             }
             Some(KeyExpression::Extended { .. }) => {
                 let directory = &self.directory;
@@ -179,7 +179,7 @@ impl Signer {
                     }
                     None => Cosigner::load(&self.sealer, directory, name)?,
                 };
-                Ok((place, OwnKey::File(cosigner)))
+                Ok((key_index, OwnKey::File(cosigner)))
             }
             None => Err(not_a_participant().into()),
         }
@@ -223,17 +223,17 @@ impl Signer {
             let reason = reasons::transaction_descriptor_mismatch();
             return refuse(ErrorCode::SignerIntentMismatch, reason);
         }
-        let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
+        let (key_index, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signatures = match own_key {
             OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(unusable_key)?.signatures,
             OwnKey::Hsm(key) => {
                 let sign = |payload: &InputPayload| {
                     raw_signature(&self.sign_in_hsm(key.clone(), payload.digest.to_vec())?)
                 };
-                unsigned.payloads(place).iter().map(sign).collect::<Result<_, _>>()?
+                unsigned.payloads(key_index).iter().map(sign).collect::<Result<_, _>>()?
             }
         };
-        let partial = PartialSignatures { place, signatures };
+        let partial = PartialSignatures { key_index, signatures };
         unsigned.check_partial(&partial).map_err(invalid_signature)?;
         let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec()));
         Ok(SignerResponse::Signatures { signatures: signatures.collect() })
@@ -260,7 +260,7 @@ impl Signer {
         let epoch = active.epoch;
         let digest = digest(message);
         let cosigner_set = CosignerSet::from_key(active).map_err(unusable_key)?;
-        let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
+        let (key_index, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => Bytes(
                 cosigner
@@ -270,7 +270,7 @@ impl Signer {
             ),
             OwnKey::Hsm(key) => self.sign_in_hsm(key, digest.to_vec())?,
         };
-        verify_cosigner(&cosigner_set.descriptor, place, epoch, message, &signature)
+        verify_cosigner(&cosigner_set.descriptor, key_index, epoch, message, &signature)
             .map_err(invalid_signature)?;
         Ok(SignerResponse::Signatures { signatures: vec![signature] })
     }

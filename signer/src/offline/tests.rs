@@ -134,7 +134,7 @@ fn signing_a_psbt_again_gives_identical_bytes() {
     let copy = Descriptor::import(&descriptor.export(bitcoin::NetworkKind::Test)).unwrap();
     let offered = PartlySigned::read(unsigned.chain(), &copy, first.as_slice()).unwrap();
     let mut parts = offered.unsigned.partials(first.as_slice()).unwrap();
-    parts.retain(|part| part.place != keys[0].1.place(&descriptor).unwrap().0);
+    parts.retain(|part| part.key_index != keys[0].1.key_index(&descriptor).unwrap().0);
     parts.push(keys[0].1.sign(&offered.unsigned).unwrap());
     assert_eq!(offered.unsigned.psbt_with(&parts).unwrap(), first);
 }

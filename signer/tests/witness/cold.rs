@@ -111,8 +111,8 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
     // other two.
     let mut signatures = vec![own_signature.clone(); 3];
     for cosigner in others() {
-        let (place, _) = cosigner.place(&descriptor).unwrap();
-        signatures[place] = Bytes(cosigner.prove(&descriptor, 1, digest).unwrap().to_vec());
+        let (key_index, _) = cosigner.key_index(&descriptor).unwrap();
+        signatures[key_index] = Bytes(cosigner.prove(&descriptor, 1, digest).unwrap().to_vec());
     }
     for (place, signature) in (1..).zip(signatures.clone()) {
         let proven = CosignerProven { epoch: 1, place, signature };

@@ -216,7 +216,7 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&completed_session, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
-    let partial = PartialSignatures { place: cosigner_set.signers[&home.me], signatures };
+    let partial = PartialSignatures { key_index: cosigner_set.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
 }
 

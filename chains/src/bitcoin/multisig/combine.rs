@@ -1,7 +1,7 @@
 //! Verifies the signatures of a multisig wallet's cosigners, and combines them into a signed
 //! transaction.
 //!
-//! Signatures arrive either directly or in a PSBT. A cosigner is identified by its *place*: the
+//! Signatures arrive either directly or in a PSBT. A cosigner is identified by its *key index*: the
 //! zero-based index of its key in the wallet's descriptor. *m* is the descriptor's threshold.
 
 use super::{
@@ -39,7 +39,7 @@ pub struct InputPayload {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartialSignatures {
     /// The zero-based index of the cosigner's key in the descriptor.
-    pub place: usize,
+    pub key_index: usize,
     /// One signature per input: ECDSA as `r ‖ s` with low *s*, or BIP 340 Schnorr.
     pub signatures: Vec<[u8; 64]>,
 }
@@ -49,10 +49,10 @@ pub struct PartialSignatures {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CombineError {
     /// A cosigner supplied the wrong number of signatures, or one that doesn't verify.
-    #[error("cosigner {place}: expected a valid signature for each of the {inputs} inputs")]
+    #[error("cosigner {key_index}: expected a valid signature for each of the {inputs} inputs")]
     Partial {
         /// The zero-based index of the cosigner's key in the descriptor.
-        place: usize,
+        key_index: usize,
         inputs: usize,
     },
     /// Fewer cosigners signed than the threshold.
@@ -75,12 +75,12 @@ pub enum CombineError {
 }
 
 impl UnsignedTx {
-    /// Returns what the cosigner at `place` must sign, in input order. Empty if there is no such
-    /// place.
-    pub fn payloads(&self, place: usize) -> Vec<InputPayload> {
+    /// Returns what the cosigner at `key_index` must sign, in input order. Empty if there is no
+    /// such key index.
+    pub fn payloads(&self, key_index: usize) -> Vec<InputPayload> {
         let digests = self.digests();
         let each = self.spent.iter().zip(digests).filter_map(|(spent, digest)| {
-            let key = spent.scripts.keys.get(place)?.serialize();
+            let key = spent.scripts.keys.get(key_index)?.serialize();
             Some(InputPayload { digest, key, path: spent.path })
         });
         each.collect()
@@ -97,16 +97,16 @@ impl UnsignedTx {
         Ok(each.map(|(spent, hash)| SigningPayload::from_hash(Some(spent.path), hash)).collect())
     }
 
-    /// Verifies the signature of the cosigner at `place` for one input. `digests` is the result of
-    /// [`Self::digests`], passed in because it is expensive: each digest covers all inputs.
+    /// Verifies the signature of the cosigner at `key_index` for one input. `digests` is the result
+    /// of [`Self::digests`], passed in because it is expensive: each digest covers all inputs.
     pub(super) fn verifies(
         &self,
-        place: usize,
+        key_index: usize,
         input: usize,
         digests: &[[u8; 32]],
         signature: &[u8; 64],
     ) -> bool {
-        let key = self.spent.get(input).and_then(|spent| spent.scripts.keys.get(place));
+        let key = self.spent.get(input).and_then(|spent| spent.scripts.keys.get(key_index));
         let script_type = self.descriptor.script_type();
         key.zip(digests.get(input))
             .is_some_and(|(key, digest)| script_type.verifies(key, digest, signature))
@@ -114,14 +114,14 @@ impl UnsignedTx {
 
     /// Checks that a cosigner supplied exactly one valid signature for each input.
     pub fn check_partial(&self, partial: &PartialSignatures) -> Result<(), CombineError> {
-        let place = partial.place;
+        let key_index = partial.key_index;
         let inputs = self.spent.len();
         let digests = self.digests();
         let mut signatures = partial.signatures.iter().enumerate();
         let is_valid = partial.signatures.len() == inputs
             && signatures
-                .all(|(input, signature)| self.verifies(place, input, &digests, signature));
-        if is_valid { Ok(()) } else { Err(CombineError::Partial { place, inputs }) }
+                .all(|(input, signature)| self.verifies(key_index, input, &digests, signature));
+        if is_valid { Ok(()) } else { Err(CombineError::Partial { key_index, inputs }) }
     }
 
     /// Extracts from a returned PSBT the signatures of every cosigner that signed all inputs. The
@@ -133,10 +133,10 @@ impl UnsignedTx {
             return Err(CombineError::AnotherTransaction);
         }
         let mut partials = Vec::new();
-        for (place, by_input) in self.signatures(&psbt)? {
+        for (key_index, by_input) in self.signatures(&psbt)? {
             if by_input.len() == self.spent.len() {
                 partials.push(PartialSignatures {
-                    place,
+                    key_index,
                     signatures: by_input.into_values().collect(),
                 });
             }
@@ -155,7 +155,7 @@ impl UnsignedTx {
     }
 
     /// Verifies all signatures, and returns the transaction signed by the *m* cosigners with the
-    /// lowest places.
+    /// lowest key indexes.
     pub fn combine(&self, partials: &[PartialSignatures]) -> Result<SignedTx, CombineError> {
         Ok(SignedTx::from(&self.signed(partials)?))
     }
@@ -170,21 +170,21 @@ impl UnsignedTx {
 
     fn signed(&self, partials: &[PartialSignatures]) -> Result<Transaction, CombineError> {
         let needed = self.descriptor.threshold();
-        let mut by_place: BTreeMap<usize, &PartialSignatures> = BTreeMap::new();
+        let mut by_key_index: BTreeMap<usize, &PartialSignatures> = BTreeMap::new();
         for partial in partials {
             self.check_partial(partial)?;
-            by_place.insert(partial.place, partial);
+            by_key_index.insert(partial.key_index, partial);
         }
-        if by_place.len() < needed {
-            return Err(CombineError::TooFew { actual: by_place.len(), needed });
+        if by_key_index.len() < needed {
+            return Err(CombineError::TooFew { actual: by_key_index.len(), needed });
         }
-        let chosen: BTreeMap<_, _> = by_place.into_iter().take(needed).collect();
+        let chosen: BTreeMap<_, _> = by_key_index.into_iter().take(needed).collect();
         let mut signed = self.transaction.clone();
         let signed_inputs = signed.input.iter_mut().enumerate();
         for (index, input) in signed_inputs {
-            let input_signatures = chosen
-                .iter()
-                .filter_map(|(place, partial)| Some((*place, *partial.signatures.get(index)?)));
+            let input_signatures = chosen.iter().filter_map(|(key_index, partial)| {
+                Some((*key_index, *partial.signatures.get(index)?))
+            });
             input.witness = self.witness(index, &input_signatures.collect());
         }
         Ok(signed)
@@ -204,8 +204,8 @@ impl UnsignedTx {
         }
         for (index, (input, own)) in transaction.input.iter().zip(&mut signed.input).enumerate() {
             let signers = self.signers(index, &digests, &input.witness).ok_or_else(refuse)?;
-            let verifies = |(place, signature): &(usize, [u8; 64])| {
-                self.verifies(*place, index, &digests, signature)
+            let verifies = |(key_index, signature): &(usize, [u8; 64])| {
+                self.verifies(*key_index, index, &digests, signature)
             };
             let signatures: BTreeMap<_, _> = signers.iter().copied().filter(verifies).collect();
             if signatures.len() != needed || signers.len() != needed {
@@ -216,8 +216,8 @@ impl UnsignedTx {
         Some(SignedTx::from(&signed)).filter(|signed| signed.raw == *raw).ok_or_else(refuse)
     }
 
-    /// Extracts the places and signatures of an input's cosigners from its witness. On P2TR the
-    /// signatures are not verified.
+    /// Extracts the key indexes and signatures of an input's cosigners from its witness. On P2TR
+    /// the signatures are not verified.
     pub(super) fn signers(
         &self,
         index: usize,
@@ -233,10 +233,10 @@ impl UnsignedTx {
                 let signatures = witness.iter().skip(1).take(items).map(|item| {
                     let parsed = ecdsa::Signature::from_slice(item).ok()?;
                     let signature = parsed.signature.serialize_compact();
-                    let mut places = 0..count;
-                    let place =
-                        places.find(|place| self.verifies(*place, index, digests, &signature))?;
-                    Some((place, signature))
+                    let mut key_indexes = 0..count;
+                    let key_index = key_indexes
+                        .find(|key_index| self.verifies(*key_index, index, digests, &signature))?;
+                    Some((key_index, signature))
                 });
                 signatures.collect()
             }
@@ -245,15 +245,15 @@ impl UnsignedTx {
                 let items = witness.iter().take(count).enumerate();
                 let signed = items.filter(|(_, item)| !item.is_empty());
                 let signatures = signed.map(|(position, item)| {
-                    let place = count.checked_sub(1)?.checked_sub(position)?;
-                    Some((place, item.try_into().ok()?))
+                    let key_index = count.checked_sub(1)?.checked_sub(position)?;
+                    Some((key_index, item.try_into().ok()?))
                 });
                 signatures.collect()
             }
         }
     }
 
-    /// Builds an input's witness from signatures keyed by place.
+    /// Builds an input's witness from signatures keyed by key index.
     fn witness(&self, index: usize, signatures: &BTreeMap<usize, [u8; 64]>) -> Witness {
         let mut witness = Witness::new();
         let Some(scripts) = self.spent.get(index).map(|spent| &spent.scripts) else {
@@ -262,11 +262,11 @@ impl UnsignedTx {
         let Some(leaf) = &scripts.leaf else {
             // CHECKMULTISIG pops one extra element, which must be empty (BIP 147).
             witness.push([]);
-            let key = |place: &usize| {
-                scripts.keys.get(*place).map(bitcoin::secp256k1::PublicKey::serialize)
+            let key = |key_index: &usize| {
+                scripts.keys.get(*key_index).map(bitcoin::secp256k1::PublicKey::serialize)
             };
             let mut sorted: Vec<_> = signatures.iter().collect();
-            sorted.sort_unstable_by_key(|(place, _)| key(place));
+            sorted.sort_unstable_by_key(|(key_index, _)| key(key_index));
             for signature in sorted.into_iter().filter_map(|(_, signed)| ecdsa_signature(signed)) {
                 witness.push(signature.serialize());
             }
@@ -274,8 +274,8 @@ impl UnsignedTx {
             return witness;
         };
         // The script checks the first key first, so its signature must be on top of the stack.
-        for place in (0..scripts.keys.len()).rev() {
-            witness.push(signatures.get(&place).map_or([].as_slice(), <[u8; 64]>::as_slice));
+        for key_index in (0..scripts.keys.len()).rev() {
+            witness.push(signatures.get(&key_index).map_or([].as_slice(), <[u8; 64]>::as_slice));
         }
         witness.push(&scripts.script);
         witness.push(leaf.control.serialize());
@@ -285,7 +285,7 @@ impl UnsignedTx {
     fn add_to_psbt(&self, psbt: &mut Psbt, partial: &PartialSignatures) {
         let each = psbt.inputs.iter_mut().zip(&self.spent).zip(&partial.signatures);
         for ((fields, spent), signature) in each {
-            let Some(key) = spent.scripts.keys.get(partial.place) else { continue };
+            let Some(key) = spent.scripts.keys.get(partial.key_index) else { continue };
             match &spent.scripts.leaf {
                 None => {
                     if let Some(signature) = ecdsa_signature(signature) {

@@ -2,8 +2,8 @@
 //! holder.
 //!
 //! A holder is either a Strongroom signer, or an external cosigner such as a hardware wallet. A
-//! key's *place* is its zero-based index in the descriptor. The descriptor sorts its keys as
-//! strings, so places can differ from the order in the request.
+//! key's *key index* is its zero-based index in the descriptor. The descriptor sorts its keys as
+//! strings, so key indexes can differ from the order in the request.
 
 use super::{
     super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, ScriptType,
@@ -18,14 +18,14 @@ use strongroom_domain::{
     reasons,
 };
 
-/// A multisig key's descriptor, and the zero-based index (place) of each holder's key in it.
+/// A multisig key's descriptor, and the zero-based index of each holder's key in it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CosignerSet {
     /// The wallet's output descriptor.
     pub descriptor: Descriptor,
-    /// The place of each Strongroom signer's key.
+    /// The key index of each Strongroom signer's key.
     pub signers: BTreeMap<SignerId, usize>,
-    /// The place of each external cosigner's key, by name. These run no signer process.
+    /// The key index of each external cosigner's key, by name. These run no signer process.
     pub cosigners: BTreeMap<Label, usize>,
 }
 
@@ -95,10 +95,12 @@ impl CosignerSet {
         let descriptor = Descriptor::new(script_type, plan.threshold.into(), keys)?;
         // The descriptor contains every key, so `filter_map` drops nothing and the zips stay
         // aligned.
-        let place = |key: &KeyExpression| descriptor.keys().iter().position(|other| other == key);
-        let signers = plan.participants.iter().copied().zip(signer_keys.iter().filter_map(place));
+        let key_index =
+            |key: &KeyExpression| descriptor.keys().iter().position(|other| other == key);
+        let signers =
+            plan.participants.iter().copied().zip(signer_keys.iter().filter_map(key_index));
         let names = cosigners.iter().map(|cosigner| cosigner.name.clone());
-        let cosigners = names.zip(cosigner_keys.iter().filter_map(place)).collect();
+        let cosigners = names.zip(cosigner_keys.iter().filter_map(key_index)).collect();
         Ok(Self { signers: signers.collect(), cosigners, descriptor })
     }
 
@@ -114,14 +116,20 @@ impl CosignerSet {
         }
     }
 
-    /// Returns the name of the external cosigner at `place`, if there is one.
-    pub fn name(&self, place: usize) -> Option<&Label> {
-        self.cosigners.iter().find(|(_, own_place)| **own_place == place).map(|(name, _)| name)
+    /// Returns the name of the external cosigner at `key_index`, if there is one.
+    pub fn name(&self, key_index: usize) -> Option<&Label> {
+        self.cosigners
+            .iter()
+            .find(|(_, own_key_index)| **own_key_index == key_index)
+            .map(|(name, _)| name)
     }
 
-    /// Returns the signer at `place`, if there is one.
-    pub fn signer(&self, place: usize) -> Option<SignerId> {
-        self.signers.iter().find(|(_, own_place)| **own_place == place).map(|(signer, _)| *signer)
+    /// Returns the signer at `key_index`, if there is one.
+    pub fn signer(&self, key_index: usize) -> Option<SignerId> {
+        self.signers
+            .iter()
+            .find(|(_, own_key_index)| **own_key_index == key_index)
+            .map(|(signer, _)| *signer)
     }
 }
 

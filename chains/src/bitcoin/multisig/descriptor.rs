@@ -2,7 +2,7 @@
 //!
 //! Each multisig wallet has exactly one [`Descriptor`], which holds everything needed to watch it.
 //! The server and the signers derive the wallet's addresses and scripts from it. A cosigner's
-//! *place* is the index of its key in the descriptor.
+//! *key index* is the index of its key in the descriptor.
 
 use super::{
     super::{BuildError, Chain, Destination, WeightUnits},
@@ -162,7 +162,7 @@ impl Descriptor {
         self.threshold.into()
     }
 
-    /// Returns the cosigners' keys, indexed by place.
+    /// Returns the cosigners' keys, in descriptor order.
     pub fn keys(&self) -> &[KeyExpression] {
         &self.keys
     }

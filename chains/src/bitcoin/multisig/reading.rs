@@ -2,8 +2,8 @@
 //! with the same descriptor.
 //!
 //! Only the transaction, the proofs of its input amounts, and signatures that verify are taken from
-//! the PSBT. Scripts are always rederived from the descriptor. A cosigner's *place* is the index of
-//! its key in the descriptor.
+//! the PSBT. Scripts are always rederived from the descriptor. A cosigner's *key index* is the
+//! index of its key in the descriptor.
 
 use super::{
     super::{
@@ -25,11 +25,11 @@ use std::collections::BTreeMap;
 pub struct PartlySigned {
     /// The transaction, without signatures.
     pub unsigned: UnsignedTx,
-    /// The verified signatures, keyed by the cosigner's place and then by input index.
+    /// The verified signatures, keyed by the cosigner's key index and then by input index.
     pub signatures: Signatures,
 }
 
-/// Verified signatures, keyed by the cosigner's place and then by input index.
+/// Verified signatures, keyed by the cosigner's key index and then by input index.
 pub(super) type Signatures = BTreeMap<usize, BTreeMap<usize, [u8; 64]>>;
 
 /// Why a multisig PSBT was rejected. `input` fields are zero-based input indices.
@@ -151,36 +151,37 @@ impl UnsignedTx {
         let digests = self.digests();
         for ((input, fields), spent) in psbt.inputs.iter().enumerate().zip(&self.spent) {
             let refuse = || ReadError::Signature { input };
-            let mut add_if_valid = |place: Option<usize>, signature: [u8; 64]| {
-                let place = place.ok_or_else(refuse)?;
-                if !self.verifies(place, input, &digests, &signature) {
+            let mut add_if_valid = |key_index: Option<usize>, signature: [u8; 64]| {
+                let key_index = key_index.ok_or_else(refuse)?;
+                if !self.verifies(key_index, input, &digests, &signature) {
                     return Err(refuse());
                 }
-                verified.entry(place).or_default().insert(input, signature);
+                verified.entry(key_index).or_default().insert(input, signature);
                 Ok(())
             };
             for (key, signature) in &fields.partial_sigs {
-                let place =
+                let key_index =
                     spent.scripts.keys.iter().position(|own| *own == key.inner && key.compressed);
                 if signature.sighash_type != EcdsaSighashType::All {
                     return Err(ReadError::Sighash { input });
                 }
-                add_if_valid(place, signature.signature.serialize_compact())?;
+                add_if_valid(key_index, signature.signature.serialize_compact())?;
             }
             for ((key, leaf), signature) in &fields.tap_script_sigs {
                 let is_our_leaf = spent.scripts.leaf.as_ref().is_some_and(|own| own.hash == *leaf);
                 let mut keys = spent.scripts.keys.iter();
-                let place = keys.position(|own| is_our_leaf && own.x_only_public_key().0 == *key);
+                let key_index =
+                    keys.position(|own| is_our_leaf && own.x_only_public_key().0 == *key);
                 if signature.sighash_type != TapSighashType::Default {
                     return Err(ReadError::Sighash { input });
                 }
-                add_if_valid(place, signature.signature.serialize())?;
+                add_if_valid(key_index, signature.signature.serialize())?;
             }
             if let Some(witness) = &fields.final_script_witness {
-                for (place, signature) in
+                for (key_index, signature) in
                     self.signers(input, &digests, witness).ok_or_else(refuse)?
                 {
-                    add_if_valid(Some(place), signature)?;
+                    add_if_valid(Some(key_index), signature)?;
                 }
             }
         }

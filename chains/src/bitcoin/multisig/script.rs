@@ -58,8 +58,8 @@ pub(super) fn scripts(
         }
         ScriptType::P2tr => {
             let mut script = Builder::new();
-            for (place, key) in keys.iter().enumerate() {
-                let check = if place == 0 { op::OP_CHECKSIG } else { op::OP_CHECKSIGADD };
+            for (key_index, key) in keys.iter().enumerate() {
+                let check = if key_index == 0 { op::OP_CHECKSIG } else { op::OP_CHECKSIGADD };
                 script = script.push_x_only_key(&key.x_only_public_key().0).push_opcode(check);
             }
             let script =

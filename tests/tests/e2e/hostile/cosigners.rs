@@ -226,7 +226,7 @@ impl Cluster {
             };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
-            PartialSignatures { place: cosigner_set.signers[&self.id(signer)], signatures }
+            PartialSignatures { key_index: cosigner_set.signers[&self.id(signer)], signatures }
         };
         unsigned.combine(&self.cosigners.map(part)).unwrap();
     }

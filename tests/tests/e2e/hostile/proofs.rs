@@ -290,7 +290,7 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     let cosigner_set = CosignerSet::from_key(sender.key).unwrap();
     let partials = cluster.cosigners.map(|participant| {
         let signatures = vec![signs(&shared.wallet, participant)];
-        PartialSignatures { place: cosigner_set.signers[&cluster.id(participant)], signatures }
+        PartialSignatures { key_index: cosigner_set.signers[&cluster.id(participant)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();

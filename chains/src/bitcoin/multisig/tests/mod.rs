@@ -2,7 +2,8 @@
 //! that can sign as any cosigner.
 //!
 //! A cosigner's key is either *extended* (an xpub, with a child key per address) or *fixed* (one
-//! public key for all addresses). A cosigner's *place* is the index of its key in the descriptor.
+//! public key for all addresses). A cosigner's *key index* is the index of its key in the
+//! descriptor.
 
 mod descriptors;
 mod outside;
@@ -174,10 +175,10 @@ impl TestWallet {
         .unwrap()
     }
 
-    /// Signs every input as the cosigner at index `place`.
-    fn sign(&self, unsigned: &UnsignedTx, place: usize) -> PartialSignatures {
-        let signatures = unsigned.payloads(place).into_iter().map(|payload| {
-            let secret = match &self.secrets[place] {
+    /// Signs every input as the cosigner at `key_index`.
+    fn sign(&self, unsigned: &UnsignedTx, key_index: usize) -> PartialSignatures {
+        let signatures = unsigned.payloads(key_index).into_iter().map(|payload| {
+            let secret = match &self.secrets[key_index] {
                 CosignerSecret::Fixed(secret) => *secret,
                 CosignerSecret::Master(master) => {
                     let path = origin().extend(super::key::steps(payload.path).unwrap());
@@ -194,11 +195,11 @@ impl TestWallet {
                 }
             }
         });
-        PartialSignatures { place, signatures: signatures.collect() }
+        PartialSignatures { key_index, signatures: signatures.collect() }
     }
 
     fn sign_all(&self, unsigned: &UnsignedTx) -> Vec<PartialSignatures> {
-        (0..self.secrets.len()).map(|place| self.sign(unsigned, place)).collect()
+        (0..self.secrets.len()).map(|key_index| self.sign(unsigned, key_index)).collect()
     }
 }
 

@@ -90,9 +90,9 @@ proptest! {
         part.signatures[0][at] ^= flip;
         prop_assert!(fixture.unsigned.check_partial(&part).is_err());
         // A valid signature that is attributed to another cosigner.
-        let mut place = fixture.part.clone();
-        place.place = 1;
-        prop_assert!(fixture.unsigned.check_partial(&place).is_err());
+        let mut misattributed = fixture.part.clone();
+        misattributed.key_index = 1;
+        prop_assert!(fixture.unsigned.check_partial(&misattributed).is_err());
     }
 }
 

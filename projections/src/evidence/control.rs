@@ -34,7 +34,7 @@ pub struct Control {
     /// Who deals with an exception, unless the query names an owner.
     pub owner: String,
     /// What they do about it.
-    pub remedy: String,
+    pub remediation: String,
     /// What these queries can't show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_shown: Option<String>,
@@ -157,7 +157,7 @@ pub struct ControlResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<String>,
+    pub remediation: Option<String>,
 }
 
 /// Reads all controls of a directory, sorted by section and id, and says what is wrong with the others.
@@ -207,7 +207,7 @@ impl Control {
         if self.clauses.is_empty() {
             return Err(ControlDefect::NoClauses);
         }
-        let texts = [&self.requires, &self.remedy].into_iter().chain(&self.not_shown);
+        let texts = [&self.requires, &self.remediation].into_iter().chain(&self.not_shown);
         for text in texts.map(|text| text.to_lowercase()) {
             if let Some(claim) = FORBIDDEN_CLAIMS.iter().find(|claim| text.contains(**claim)) {
                 return Err(ControlDefect::ForbiddenClaim { word: claim });
@@ -252,14 +252,14 @@ pub(super) fn run_query(
         }
     }
     let optional_columns =
-        ["reason", "owner", "remedy"].map(|name| has_column(&statement, name).then_some(name));
+        ["reason", "owner", "remediation"].map(|name| has_column(&statement, name).then_some(name));
     let position_column = statement.column_index("position")?;
     let mut rows = statement.raw_query();
     let mut results = Vec::new();
     while let Some(row) = rows.next()? {
         let text =
             |name: Option<&str>| name.map_or(Ok(None), |name| row.get::<_, Option<String>>(name));
-        let [reason, owner, remedy] = optional_columns;
+        let [reason, owner, remediation] = optional_columns;
         let position: i64 = row.get(position_column)?;
         results.push(ControlResult {
             position: u64::try_from(position)
@@ -267,7 +267,7 @@ pub(super) fn run_query(
             subject: row.get("subject")?,
             reason: text(reason)?.map(|reason| fill_placeholders(&reason, row, renderer)),
             owner: text(owner)?,
-            remedy: text(remedy)?,
+            remediation: text(remediation)?,
         });
     }
     results.sort_by_cached_key(|row| (row.position, row.subject.clone(), row.reason.clone()));

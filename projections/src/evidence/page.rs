@@ -94,15 +94,15 @@ fn control(page: &mut String, checked: &CheckedControl) -> fmt::Result {
     if exceptions_found.is_empty() {
         return Ok(());
     }
-    page.push_str("<table><thead><tr><th>Entry<th>Exception<th>Owner<th>Remedy</thead>\n");
-    for ControlResult { position, subject, reason, owner, remedy } in exceptions_found {
+    page.push_str("<table><thead><tr><th>Entry<th>Exception<th>Owner<th>Remediation</thead>\n");
+    for ControlResult { position, subject, reason, owner, remediation } in exceptions_found {
         writeln!(
             page,
             "<tr><td>{position}<td>{}: {}<td>{}<td>{}",
             Text(subject),
             Text(reason.as_deref().unwrap_or_default()),
             Text(owner.as_ref().unwrap_or(&control.owner)),
-            Text(remedy.as_ref().unwrap_or(&control.remedy))
+            Text(remediation.as_ref().unwrap_or(&control.remediation))
         )?;
     }
     page.push_str("</table>\n");

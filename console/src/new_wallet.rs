@@ -58,7 +58,7 @@ struct SpareKey {
 
 enum KeyProgress {
     AwaitsApproval,
-    BeingMade,
+    Generating,
     Ready,
     /// No wallet can use the key, for this reason.
     Unusable(String),
@@ -102,8 +102,8 @@ fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress 
     match (key_state, proposal_state) {
         ("active", _) => KeyProgress::Ready,
         ("awaiting-approval", "open") => KeyProgress::AwaitsApproval,
-        ("awaiting-approval", "approved" | "fulfilled") | ("being-made" | "unproven", _) => {
-            KeyProgress::BeingMade
+        ("awaiting-approval", "approved" | "fulfilled") | ("generating" | "unproven", _) => {
+            KeyProgress::Generating
         }
         ("awaiting-approval", _) => {
             KeyProgress::Unusable(format!("Its proposal is {proposal_state}."))

@@ -154,7 +154,7 @@ impl Key {
         match self {
             Self::Unknown => "unknown",
             Self::Requested(_) => "awaiting approval",
-            Self::Ceremony(_) => "being made",
+            Self::Ceremony(_) => "generating",
             Self::Active(ActiveKey { proof: PossessionStatus::Awaited, .. }) => "unproven",
             Self::Active(ActiveKey { retired: true, .. }) => "retired",
             Self::Active(_) => "active",

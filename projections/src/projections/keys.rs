@@ -23,7 +23,7 @@ pub static KEYS: Projection = Projection {
             "state",
             &[
                 "awaiting-approval",
-                "being-made",
+                "generating",
                 "unproven",
                 "active",
                 "retired",
@@ -152,7 +152,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             "epoch": 1,
             "proof": "awaited", "changed_at": happened.time,
         })),
-        E::CeremonyApproved(_) => set(json!({ "state": "being-made" })),
+        E::CeremonyApproved(_) => set(json!({ "state": "generating" })),
         E::CeremonyFailed(failed) => set(json!({ "state": "failed", "reason": failed.reason })),
         E::Activated(activated) => {
             set(json!({ "state": "unproven", "public_key": activated.public_key }))

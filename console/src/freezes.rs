@@ -156,7 +156,7 @@ impl PageContext {
         }
         self.state(|state| {
             let covering =
-                state.freezes.standing().filter(|(_, frozen)| scopes.contains(&frozen.scope));
+                state.freezes.active().filter(|(_, frozen)| scopes.contains(&frozen.scope));
             let notices = covering.map(|(id, frozen)| FreezeNotice {
                 id,
                 scope: frozen.scope.clone(),

@@ -16,7 +16,7 @@ const COUNTS: [(&str, &str); 9] = [
     ("deposits", "SELECT count(*) FROM deposits"),
     ("keys", "SELECT count(*) FROM keys"),
     ("signers", "SELECT count(*) FROM signers"),
-    ("freezes-standing", "SELECT count(*) FROM freezes WHERE state = 'in-force'"),
+    ("freezes_active", "SELECT count(*) FROM freezes WHERE state = 'in-force'"),
 ];
 
 /// All debits and all credits of an account of the ledger, or of several.

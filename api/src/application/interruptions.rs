@@ -56,7 +56,7 @@ impl Application {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
         let keys: Vec<KeyId> = self.bus().read(|state| {
             interruptions
-                .extend(state.freezes.standing().map(|(_, frozen)| interruption(state, frozen)));
+                .extend(state.freezes.active().map(|(_, frozen)| interruption(state, frozen)));
             state
                 .keys
                 .iter()

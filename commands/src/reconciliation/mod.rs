@@ -538,7 +538,7 @@ pub fn counters(state: &State) -> BTreeMap<String, Amount> {
         ("deposits", state.deposits.len().saturating_add(state.closed.deposits)),
         ("keys", state.keys.len()),
         ("signers", state.signers.len()),
-        ("freezes-standing", state.freezes.standing().count()),
+        ("freezes_active", state.freezes.active().count()),
     ] {
         counters.insert(name.to_owned(), size(count));
     }

@@ -65,8 +65,8 @@ pub const MAX_REASON: usize = 500;
 #[serde(from = "StoredFreezes")]
 pub struct Freezes {
     /// The freezes in force.
-    standing: BTreeMap<FreezeId, ActiveFreeze>,
-    /// An index of `standing` by scope, so that a check need not scan every freeze. Rebuilt on
+    active: BTreeMap<FreezeId, ActiveFreeze>,
+    /// An index of `active` by scope, so that a check need not scan every freeze. Rebuilt on
     /// deserialization.
     #[serde(skip)]
     by_scope: BTreeMap<FreezeScope, BTreeSet<FreezeId>>,
@@ -77,17 +77,17 @@ pub struct Freezes {
 /// The serialized form of [`Freezes`], which omits the index.
 #[derive(Deserialize)]
 struct StoredFreezes {
-    standing: BTreeMap<FreezeId, ActiveFreeze>,
+    active: BTreeMap<FreezeId, ActiveFreeze>,
     lifted: BTreeSet<FreezeId>,
 }
 
 impl From<StoredFreezes> for Freezes {
-    fn from(StoredFreezes { standing, lifted }: StoredFreezes) -> Self {
+    fn from(StoredFreezes { active, lifted }: StoredFreezes) -> Self {
         let mut by_scope: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for (id, frozen) in &standing {
+        for (id, frozen) in &active {
             by_scope.entry(frozen.scope.clone()).or_default().insert(*id);
         }
-        Self { standing, by_scope, lifted }
+        Self { active, by_scope, lifted }
     }
 }
 
@@ -118,13 +118,13 @@ pub enum Command {
 
 impl Freezes {
     /// Returns the freezes in force, ordered by ID.
-    pub fn standing(&self) -> impl Iterator<Item = (FreezeId, &ActiveFreeze)> {
-        self.standing.iter().map(|(id, frozen)| (*id, frozen))
+    pub fn active(&self) -> impl Iterator<Item = (FreezeId, &ActiveFreeze)> {
+        self.active.iter().map(|(id, frozen)| (*id, frozen))
     }
 
     /// Returns the freeze with this ID if it is in force.
     pub fn get(&self, id: FreezeId) -> Option<&ActiveFreeze> {
-        self.standing.get(&id)
+        self.active.get(&id)
     }
 
     /// Limits each security officer to two freezes on the same scope.
@@ -237,7 +237,7 @@ impl Aggregate for Freezes {
                     user: set.user,
                     reason: set.reason.clone(),
                 };
-                match self.standing.get(&set.freeze) {
+                match self.active.get(&set.freeze) {
                     // A retry of the same command is a no-op.
                     Some(frozen) if *frozen == same => Ok(Vec::new()),
                     None if !self.lifted.contains(&set.freeze) => {
@@ -248,7 +248,7 @@ impl Aggregate for Freezes {
                 }
             }
             Command::Lift { freeze, proposal } => {
-                if self.standing.contains_key(&freeze) {
+                if self.active.contains_key(&freeze) {
                     return Ok(vec![Lifted { freeze, proposal }.into()]);
                 }
                 ErrorCode::FreezeState.refuse(reasons::freeze_not_active(freeze))
@@ -260,16 +260,16 @@ impl Aggregate for Freezes {
         let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
         match event {
             FreezeEvent::Set(Set { freeze, scope, user, reason }) => {
-                if self.standing.contains_key(freeze) || self.lifted.contains(freeze) {
+                if self.active.contains_key(freeze) || self.lifted.contains(freeze) {
                     return corrupt("set already");
                 }
                 let frozen =
                     ActiveFreeze { scope: scope.clone(), user: *user, reason: reason.clone() };
-                self.standing.insert(*freeze, frozen);
+                self.active.insert(*freeze, frozen);
                 self.by_scope.entry(scope.clone()).or_default().insert(*freeze);
             }
             FreezeEvent::Lifted(Lifted { freeze, proposal: _ }) => {
-                let Some(frozen) = self.standing.remove(freeze) else {
+                let Some(frozen) = self.active.remove(freeze) else {
                     return corrupt("not set");
                 };
                 if let Some(ids) = self.by_scope.get_mut(&frozen.scope) {

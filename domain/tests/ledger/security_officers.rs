@@ -136,7 +136,7 @@ fn proposed_to_lift_two() -> (TestLedger, ProposalId) {
 
 /// Returns the IDs of the active freezes.
 fn in_force(ledger: &TestLedger) -> Vec<FreezeId> {
-    ledger.state.freezes.standing().map(|(id, _)| id).collect()
+    ledger.state.freezes.active().map(|(id, _)| id).collect()
 }
 
 #[test]

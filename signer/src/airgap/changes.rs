@@ -56,7 +56,7 @@ pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
         let new_approvers = now.approvers.difference(&before.approvers);
         lines.extend(new_approvers.map(|id| format!("{id} is a new approver")));
     }
-    lines.extend(state.freezes.standing().map(|(_, frozen)| {
+    lines.extend(state.freezes.active().map(|(_, frozen)| {
         let reason = frozen.reason.escape_default();
         format!("FROZEN: {}, because: {reason}", frozen.scope)
     }));

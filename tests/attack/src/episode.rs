@@ -520,7 +520,7 @@ impl Heist {
     }
 
     pub(crate) fn unfreeze(&mut self) {
-        for (freeze, _) in self.log().state.freezes.standing() {
+        for (freeze, _) in self.log().state.freezes.active() {
             self.propose(Unfreeze { freezes: [freeze].into() }.into());
         }
     }

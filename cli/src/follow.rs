@@ -448,7 +448,7 @@ mod tests {
     /// An order of 3 wei, with one field added or replaced.
     fn order_with(field: &str, value: Value) -> RequestTransaction {
         let mut order = json!({
-            "external_id": "payout-1", "order_date": "2026-12-21", "account": ID, "wallet": ID,
+            "external_id": "withdrawal-1", "order_date": "2026-12-21", "account": ID, "wallet": ID,
             "asset": "ethereum/eth", "amount": "3", "destination": ADDRESS,
         });
         order[field] = value;
@@ -482,8 +482,8 @@ mod tests {
         let order = order_with("expires_in_s", json!(60));
         let intent = honest(&order, order.asset.network());
         for (field, same, other) in [
-            ("external_id", json!("payout-1"), json!("Payout-1")),
-            ("external_id", json!("payout-1"), Value::Null),
+            ("external_id", json!("withdrawal-1"), json!("Withdrawal-1")),
+            ("external_id", json!("withdrawal-1"), Value::Null),
             ("order_date", json!("2026-12-21"), json!("2026-12-20")),
             ("order_date", json!("2026-12-21"), Value::Null),
             ("account", json!(ID), json!(OTHER_ID)),

@@ -64,7 +64,7 @@ def book_trades(clients):
     books.update(changes)
 
 
-def pay_out(client, external_id, address):
+def request_withdrawal(client, external_id, address):
     """Orders half a lot to the client's own address. Returns the transfer's id."""
     asset = client.buys
     compliance(f"/clients/{client.id}/payees", {"network": asset.split("/")[0], "address": address, "own": True})
@@ -116,7 +116,7 @@ def day():
 
     addresses = [world.new_address(client.buys) for client in clients]
     began = time.monotonic()
-    transfers = [pay_out(client, f"payout-{RUN}-{number}", addresses[number]) for number, client in enumerate(clients)]
+    transfers = [request_withdrawal(client, f"withdrawal-{RUN}-{number}", addresses[number]) for number, client in enumerate(clients)]
     for transfer in transfers:
         paid = wait_for(f"/transactions/{transfer}", "transaction", lambda transfer: transfer["state"] == "confirmed")
         books[paid["account"]] -= int(paid["amount"]) + int(paid["fee"])

@@ -52,7 +52,7 @@ impl AutoApprovers {
     /// Gives the request for a payment an external ID, and stores it in the accounting system. Returns the body to send.
     pub fn order(&self, mut request: Value) -> Value {
         let mut orders = self.orders.lock().expect("the orders");
-        let external_id = format!("payout-{}", orders.len());
+        let external_id = format!("withdrawal-{}", orders.len());
         request["external_id"] = json!(external_id);
         request["order_date"] = json!(Date::from_timestamp(SystemTime::now().into()));
         orders.insert(external_id, request.clone());

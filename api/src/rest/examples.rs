@@ -31,7 +31,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("Alert.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("Comparison.subject", "litecoin-regtest"),
     ("ExcludedBy.transaction", TRANSACTION),
-    ("Idempotency-Key", "payout-2026-01-31-17"),
+    ("Idempotency-Key", "withdrawal-2026-01-31-17"),
     ("KeyCosigner.key", COSIGNER),
     ("ChangeLabel.labeled", "wallet-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("LabelChanged.labeled", "wallet-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),

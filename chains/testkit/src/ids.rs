@@ -21,7 +21,7 @@ pub const ETH: TestWallet = TestWallet { network: Network::ETHEREUM_DEV, id: 0x2
 /// day of the genesis entry.
 pub const ORDER: u8 = 211;
 /// The external ID of transfer [`ORDER`].
-pub(crate) const EXTERNAL_ID: &str = "payout-4711";
+pub(crate) const EXTERNAL_ID: &str = "withdrawal-4711";
 
 /// The IDs of a wallet, its key, and the client's account in its network's native asset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 pub struct RequestTransaction {
     /// The order's number in your system, in 1 to 200 characters. The log keeps it for ever, so it must not name a
     /// person. An account can use it only once with the same `order_date`.
-    #[schema(value_type = Option<String>, example = "payout-4711")]
+    #[schema(value_type = Option<String>, example = "withdrawal-4711")]
     pub external_id: Option<Label>,
     /// The day of the order in UTC, at most five days ago. Send it together with `external_id`.
     #[schema(value_type = Option<String>, example = "2026-12-21")]

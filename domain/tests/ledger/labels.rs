@@ -38,7 +38,7 @@ fn label_of(ledger: &TestLedger, labeled: LabelTarget) -> Option<String> {
 pub(crate) fn renamed() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
-    ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts in Litecoin"))).unwrap();
+    ledger.execute(propose(&ledger, 1, rename(WALLET, "Withdrawals in Litecoin"))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger
 }
@@ -52,7 +52,7 @@ fn one_user_labels_a_wallet_and_a_quorum_renames_it() {
         "setting the same label again records nothing"
     );
     ledger.refused(change_label(WALLET, "Cold storage"), ErrorCode::LabelState);
-    assert_eq!(label_of(&renamed(), WALLET).unwrap(), "Payouts in Litecoin");
+    assert_eq!(label_of(&renamed(), WALLET).unwrap(), "Withdrawals in Litecoin");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn an_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
         assert!(before.contains(&line), "{line}: {before}");
     }
     ledger.execute(change_label(LabelTarget::Client(CLIENT), "Somebody else")).unwrap();
-    ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts"))).unwrap();
+    ledger.execute(propose(&ledger, 1, rename(WALLET, "Withdrawals"))).unwrap();
     same_text(
         "approve-rename.v1.txt",
         &ledger.approval_message(proposal_id(1), ANN, Vote::Approve),
@@ -115,5 +115,7 @@ fn an_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
     let after = ledger.approval_message(transfer_proposal(2), ANN, Vote::Approve);
-    assert!(after.contains("known as Payouts\n") && after.contains("known as \"Somebody else\"\n"));
+    assert!(
+        after.contains("known as Withdrawals\n") && after.contains("known as \"Somebody else\"\n")
+    );
 }

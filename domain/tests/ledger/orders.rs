@@ -32,16 +32,16 @@ fn with_external_id(intent: Intent, text: &str, day: Date) -> Intent {
     Intent { transfer, external_id: Some(external_id), ..intent }
 }
 
-/// Builds today's order `payout-1`, in LTC.
+/// Builds today's order `withdrawal-1`, in LTC.
 fn order(ledger: &TestLedger) -> Intent {
-    with_external_id(intent(1, LTC_WALLET, 1_000), "payout-1", Date::from_timestamp(ledger.now))
+    with_external_id(intent(1, LTC_WALLET, 1_000), "withdrawal-1", Date::from_timestamp(ledger.now))
 }
 
 /// Builds today's order `n`, for 1 000 of the client's ether, to an address unique to `n`.
 pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
     let withdrawal = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
-    with_external_id(withdrawal, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
+    with_external_id(withdrawal, &format!("withdrawal-{n}"), Date::from_timestamp(ledger.now))
 }
 
 /// Builds the request for `intent`, with [`transfer_proposal`] `n` as its proposal.
@@ -115,8 +115,8 @@ fn the_approval_message_shows_the_external_id_and_the_derived_id() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
     let text = message_about(&mut ledger, 1, withdrawal);
-    let lines = "\nExternal ID:  \"payout-1\"\nOrder date:   2026-11-22\n\
-                 Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
+    let lines = "\nExternal ID:  \"withdrawal-1\"\nOrder date:   2026-11-22\n\
+                 Transfer:     01a2008d-7400-8a1e-902b-70dd02a5eab2\n";
     assert!(text.contains(lines), "{text}");
 }
 
@@ -189,7 +189,7 @@ fn no_other_withdrawal_can_have_the_id_of_an_order() {
     let other_account = intent(1, ETH_WALLET, 1_000);
     for other in [
         Intent { external_id: None, ..withdrawal.clone() },
-        Intent { external_id: Some(label("payout-2")), ..withdrawal.clone() },
+        Intent { external_id: Some(label("withdrawal-2")), ..withdrawal.clone() },
         Intent {
             transfer: withdrawal.transfer,
             external_id: withdrawal.external_id.clone(),
@@ -206,7 +206,7 @@ fn another_account_or_day_can_have_the_same_external_id() {
     let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
         let day = Date::from_timestamp(now.plus_seconds(days * DAY_S));
-        with_external_id(intent(1, wallet, 1_000), "payout-1", day)
+        with_external_id(intent(1, wallet, 1_000), "withdrawal-1", day)
     };
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
         assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");

@@ -51,7 +51,7 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::text(
             "external_id",
-            "payout-4711",
+            "withdrawal-4711",
             "The number of the withdrawal or book transfer in the accounting system.",
         )
         .filterable()

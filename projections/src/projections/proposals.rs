@@ -59,7 +59,7 @@ pub static PROPOSALS: Projection = Projection {
             .optional(),
         Column::text(
             "external_id",
-            "payout-4711",
+            "withdrawal-4711",
             "The transfer's or book transfer's number in the accounting system.",
         )
         .found_by(Lookup::Part)

@@ -29,7 +29,7 @@ pub static TRANSFERS: Projection = Projection {
     columns: &[
         Column::id("transaction", "The transfer's id.").found_by(Lookup::ShortId),
         Column::time("requested_at", "When the transfer was requested.").found_by(Lookup::Days),
-        Column::text("external_id", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
+        Column::text("external_id", "withdrawal-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
             .filterable()
             .optional(),
         Column::text("order_date", "2026-01-31", "The day of the order, in UTC.").optional(),

@@ -52,10 +52,10 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_external_id() {
     for line in &lines[1..] {
         assert_eq!(
             (line.text("external_id"), line.get("transaction")),
-            ("payout-4711", &json!(id))
+            ("withdrawal-4711", &json!(id))
         );
     }
-    let ordered = rows(&projections, &TRANSFERS, Filter::equals("external_id", "payout-4711"));
+    let ordered = rows(&projections, &TRANSFERS, Filter::equals("external_id", "withdrawal-4711"));
     assert_eq!(ordered[0].text("order_date"), "2026-11-22");
 }
 

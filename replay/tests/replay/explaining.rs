@@ -66,7 +66,7 @@ async fn explain_shows_a_withdrawals_external_id() {
     let dir = LogDir::new(&ledger).await;
     let (code, page) = run(&["explain", &transfer(ORDER).to_string(), dir.log.to_str().unwrap()]);
     assert_eq!(code, 0, "{page}");
-    assert!(page.contains("ordered on 2026-11-22") && page.contains("payout-4711"), "{page}");
+    assert!(page.contains("ordered on 2026-11-22") && page.contains("withdrawal-4711"), "{page}");
 }
 
 #[tokio::test]

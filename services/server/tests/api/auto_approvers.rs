@@ -358,7 +358,7 @@ async fn an_auto_approver_signs_no_list_with_an_unchecked_entry() {
 #[tokio::test]
 async fn a_signature_for_a_false_entry_is_worthless() {
     let proxied = ProxiedServer::open().await;
-    let withdrawal = proxied.request_shown("payout", 1_000_000).await;
+    let withdrawal = proxied.request_shown("withdrawal", 1_000_000).await;
     proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
     let approval = withdrawal.approval_naming(&withdrawal.false_entry());
     proxied.show(&message_path(&withdrawal.proposal, "approve"), &approval);
@@ -409,7 +409,7 @@ async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
 #[tokio::test]
 async fn an_auto_approver_signs_nothing_while_the_accounting_is_down() {
     let proxied = ProxiedServer::open().await;
-    let proposal = proxied.request(&proxied.withdrawal("payout", 1_000_000)).await;
+    let proposal = proxied.request(&proxied.withdrawal("withdrawal", 1_000_000)).await;
     let unreachable_url = "http://127.0.0.1:1/orders".to_owned();
     proxied.follow_asking(unreachable_url, proxied.await_retry(&proposal)).await;
     assert_eq!(proxied.signatures(), 0);

@@ -18,7 +18,7 @@ fn today() -> Date {
 /// A withdrawal that takes more than half of the account's balance, with its fee.
 fn withdrawal(home: &ServerHome) -> Value {
     let mut body = payment(home.account, home.wallet, 50_000_000, &home.allowed);
-    body["external_id"] = json!("payout-4711");
+    body["external_id"] = json!("withdrawal-4711");
     body["order_date"] = json!(today());
     body
 }

@@ -117,7 +117,7 @@ fn add_withdrawals(projections: &Path, copies: u32) {
         ("amount", "CAST(n * 7919 % 1000003 + 1 AS TEXT)"),
         ("value", "iif(n % 50, CAST(n * 7919 % 1000003 AS TEXT), NULL)"),
         ("currency", "'usd'"),
-        ("external_id", "'payout-' || n"),
+        ("external_id", "'withdrawal-' || n"),
         ("state", state),
         ("requested_at", time),
         ("changed_at", time),
@@ -131,15 +131,15 @@ fn add_withdrawals(projections: &Path, copies: u32) {
 
 /// Lists of withdrawals with every filter and in every order, and the other pages of custody.
 fn paths(transfer: &Value) -> Vec<String> {
-    let text = |column: &str| transfer[column].as_str().unwrap_or("payout-1").to_owned();
+    let text = |column: &str| transfer[column].as_str().unwrap_or("withdrawal-1").to_owned();
     let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
     let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
     let more = [
         String::new(),
         "state=confirmed".to_owned(),
         format!("state=confirmed&client={OTHER}"),
-        "q=payout".to_owned(),
-        "q=OUT-471".to_owned(),
+        "q=withdrawal".to_owned(),
+        "q=WAL-471".to_owned(),
         "q=00000471".to_owned(),
         "q=nobody".to_owned(),
         format!("q={}", text("wallet")),
@@ -147,7 +147,7 @@ fn paths(transfer: &Value) -> Vec<String> {
     let mut paths: Vec<_> =
         ["/", "/deposits", "/clients", "/wallets", "/approvals"].map(str::to_owned).into();
     paths.extend(
-        ["/search?text=payout", "/search?text=00000471", "/approvals?sort=value"]
+        ["/search?text=withdrawal", "/search?text=00000471", "/approvals?sort=value"]
             .map(str::to_owned),
     );
     paths.push(format!("/wallets/{}", text("wallet")));

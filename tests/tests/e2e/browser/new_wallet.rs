@@ -37,19 +37,19 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     desk.initiator().wait(&key_path, TIMEOUT, |key| key["state"] == "active");
     browser.click_on("Look again");
     await_usable("The key is ready.");
-    browser.fill("Name", "Payouts");
+    browser.fill("Name", "Withdrawals");
     browser.click_on("Create the wallet");
-    browser.await_text("h1", "Hot wallet Payouts on Ethereum dev");
+    browser.await_text("h1", "Hot wallet Withdrawals on Ethereum dev");
     println!("clicks: create a wallet {}", browser.take_clicks());
 
     // The wallet has a name, so another one needs a quorum.
     let wallet_page = browser.url();
-    browser.fill("New name", "Daily payouts");
+    browser.fill("New name", "Daily withdrawals");
     browser.click_on("Propose the name");
     browser.await_text("main", "RENAME");
     desk.approve(browser.url().rsplit('/').next().unwrap());
     browser.goto(&wallet_page);
-    browser.await_text("h1", "Daily payouts");
+    browser.await_text("h1", "Daily withdrawals");
 
     strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
     browser.goto(&strongroom.server.page("/"));

@@ -105,25 +105,25 @@ const FOLDED: &[&str] = &[
 ];
 
 /// The lines of a withdrawal that an approver sees without opening its exact text.
-pub(super) struct PaymentFacts {
-    pub(super) amount: PaymentFact,
-    pub(super) to: PaymentFact,
-    pub(super) known_as: PaymentFact,
+pub(super) struct TransferFacts {
+    pub(super) amount: TransferFact,
+    pub(super) to: TransferFact,
+    pub(super) known_as: TransferFact,
     /// `None` if the client has no label.
-    pub(super) client: Option<PaymentFact>,
-    pub(super) unusual: Vec<PaymentFact>,
+    pub(super) client: Option<TransferFact>,
+    pub(super) unusual: Vec<TransferFact>,
     /// The network, the highest fee, the token and any other line, in the text's order.
-    pub(super) others: Vec<PaymentFact>,
+    pub(super) others: Vec<TransferFact>,
 }
 
-pub(super) struct PaymentFact {
+pub(super) struct TransferFact {
     /// The line's number in the text, starting at 0.
     pub(super) number: usize,
     pub(super) name: String,
     pub(super) value: String,
 }
 
-impl PaymentFact {
+impl TransferFact {
     /// Shortens amounts, times and the client exactly as `approval-message.js` does.
     fn new(line: &Line<'_>) -> Self {
         // The name of a call's value stands in braces, as in its function. So `to` can't pass for the line `To`.
@@ -174,7 +174,7 @@ fn short_time(fact: &str) -> Option<String> {
     Some(format!("{words} only since {minute} UTC"))
 }
 
-impl PaymentFacts {
+impl TransferFacts {
     pub(super) fn is_call(&self) -> bool {
         self.others.iter().any(|fact| fact.name == "Calls")
     }
@@ -187,7 +187,7 @@ impl PaymentFacts {
         }
         let shown = lines.iter().filter(|line| !FOLDED.contains(&line.name));
         let (unusual, mut others): (Vec<_>, Vec<_>) =
-            shown.map(PaymentFact::new).partition(|fact| fact.name == "UNUSUAL");
+            shown.map(TransferFact::new).partition(|fact| fact.name == "UNUSUAL");
         let mut take = |name: &str| {
             let index = others.iter().position(|fact| fact.name == name)?;
             Some(others.remove(index))
@@ -224,7 +224,7 @@ mod tests {
             assert_eq!(&whole[line.from..], line.value);
             assert_eq!(page.matches(&format!("data-line=\"{}\"", line.number)).count(), 1);
         }
-        assert!(PaymentFacts::read(&text).is_none());
+        assert!(TransferFacts::read(&text).is_none());
     }
 
     #[test]
@@ -234,8 +234,8 @@ mod tests {
              To:           a\nKnown as:     desk\nFrom wallet:  b\nNew line:     c\n\
              Of client:    1, known as \"Aurora, known as B\"\nUNUSUAL:      u\nUNUSUAL:      v\n"
         );
-        let facts = PaymentFacts::read(&text).unwrap();
-        let values = |facts: &[PaymentFact]| -> Vec<String> {
+        let facts = TransferFacts::read(&text).unwrap();
+        let values = |facts: &[TransferFact]| -> Vec<String> {
             facts.iter().map(|fact| fact.value.clone()).collect()
         };
         assert_eq!(values(&facts.others), ["usdc, contract 0xfake", "c"]);
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn a_text_of_any_form_is_read() {
         for text in ["", "\n", "a\nb\n\n\n\n", "1\n2\n3\n4\n5\n:\n  \n", "1\n2\n3\n4\n5\nPAY  \n"] {
-            assert!(PaymentFacts::read(text).is_none());
+            assert!(TransferFacts::read(text).is_none());
         }
     }
 }

@@ -19,7 +19,7 @@ use strongroom_domain::{
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
 use crate::{
-    approval_message::{PaymentFacts, summary},
+    approval_message::{TransferFacts, summary},
     calls, cells,
     escape::{Markup, markup},
     format::{self, full_amount, time_left, words},
@@ -84,7 +84,7 @@ fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
 pub(super) fn unusual(proposal: &Row) -> String {
     let facts = proposed_transfer(proposal).map(|transfer| transfer.unusual).unwrap_or_default();
     let words = facts.iter().map(|fact| match fact {
-        TransferAnomaly::FirstPayment => "first withdrawal there",
+        TransferAnomaly::FirstWithdrawal => "first withdrawal there",
         TransferAnomaly::LargestAmount { .. } => "largest so far",
         TransferAnomaly::UnknownAmounts => "earlier amounts unknown",
         TransferAnomaly::NewDestination { .. } => "new address",
@@ -215,7 +215,7 @@ struct Approval<'a> {
     my_vote: String,
     queue: ApproverQueue<'a>,
     /// `None` unless it is an open withdrawal. Otherwise the page shows the approval message's summary.
-    facts: Option<PaymentFacts>,
+    facts: Option<TransferFacts>,
     /// The client's other withdrawals.
     earlier: Option<Vec<Row>>,
     /// Why this user can't vote.
@@ -383,7 +383,7 @@ pub(super) async fn proposal(
         row: proposal,
         my_vote: if hint.is_some() { last_vote(proposal, &context.me()) } else { String::new() },
         queue: ApproverQueue::new(&context, proposal),
-        facts: PaymentFacts::read(approval_message),
+        facts: TransferFacts::read(approval_message),
         earlier,
         hint,
         message: approval_message,

@@ -148,7 +148,7 @@ pub enum Purpose {
     /// Part of a deposit or a book transfer repaid the client's overdraft.
     OverdraftCovered,
     /// The amount that a transfer delivered to its destination.
-    Payment,
+    Withdrawal,
     /// The fee that the network charged for a transfer.
     NetworkFee,
     /// Funds moved to another of our wallets: a successor in a key rotation, a colder wallet, or a

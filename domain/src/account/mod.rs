@@ -298,7 +298,7 @@ impl ActiveAccount {
         let client = LedgerAccount::Client(account);
         let custody = LedgerAccount::Custody(wallet);
         let entries = journal_entries([
-            (client, custody, paid, Purpose::Payment),
+            (client, custody, paid, Purpose::Withdrawal),
             (client, custody, fee, Purpose::NetworkFee),
             (LedgerAccount::Fees(wallet), custody, institution_share, Purpose::NetworkFee),
         ]);

@@ -121,7 +121,7 @@ fn posting_a_hold_charges_at_most_its_amount() {
         .when(post(1, u128::MAX, 1))
         .then_refused(ErrorCode::AmountInvalid);
     let entries = journal(&[
-        (CLIENT, CUSTODY, 50, Purpose::Payment),
+        (CLIENT, CUSTODY, 50, Purpose::Withdrawal),
         (CLIENT, CUSTODY, 4, Purpose::NetworkFee),
     ]);
     let after = given::<Account>(history).when(post(1, 50, 4)).then([HoldPosted {
@@ -160,7 +160,7 @@ fn the_client_is_not_charged_the_institutions_share_of_a_fee() {
 
 #[test]
 fn a_payment_that_a_reorg_undid_is_held_again() {
-    let entries = journal(&[(CLIENT, CUSTODY, 55, Purpose::Payment)]);
+    let entries = journal(&[(CLIENT, CUSTODY, 55, Purpose::Withdrawal)]);
     let paid = HoldPosted { asset: LTC, transfer: transfer(1), entries };
     // Transfer 2 holds the entire remaining balance.
     let history = [opened(), deposited(100), held(1, 60), paid.into(), held(2, 45)];

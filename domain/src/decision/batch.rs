@@ -9,7 +9,7 @@
 //! conflict with each other. Membership never changes. Members leave only all together, and only
 //! after every signer has *abstained*: promised never to sign the batch's payment.
 
-use super::{DecisionResult, Events, decide_on, freeze, holds, payment, signers};
+use super::{DecisionResult, Events, decide_on, execution, freeze, holds, signers};
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Reason, Refusal,
     State, Stream, Timestamp, TransferId, cancellation,
@@ -141,14 +141,14 @@ pub(super) fn authorize(
     let request = TransferRequest::from(formed);
     // Apply the same checks as for a single payment's attempt, covering each member.
     freeze::check_request(state, &request, None)?;
-    payment::check_attempt(state, intent, &attempt)?;
+    execution::check_attempt(state, intent, &attempt)?;
     signers::check_builds(state, &attempt.signers)?;
     // The batch must not take the ID of a pruned transfer, or one that belongs to an order.
     state.closed.check_transfer(id, now)?;
     order::check_transfer_id(intent)?;
     let members = members_of(state, &formed.withdrawals)?;
     let join = |member: &&TransferRequest| {
-        payment::check_released(member, member.delay_s, now)?;
+        execution::check_released(member, member.delay_s, now)?;
         cancellation::check_utxos(state, member, &outpoints)?;
         Ok(event_of(member.intent.transfer, Batched { batch: id }))
     };
@@ -285,7 +285,7 @@ fn copy_to_member(
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
             .and(holds::post(state, member, paid, fee)?)
-            .and(payment::fulfill(state, member.proposal)),
+            .and(execution::fulfill(state, member.proposal)),
         E::Reverted(_) => {
             let transfer = state.transfer(id);
             let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
@@ -294,12 +294,12 @@ fn copy_to_member(
         E::CanceledOnChain(canceled_on_chain) => {
             event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
                 .and(holds::post(state, member, Amount::ZERO, fee)?)
-                .and(payment::void(state, member.proposal, &reasons::canceled_on_chain())?)
+                .and(execution::void(state, member.proposal, &reasons::canceled_on_chain())?)
         }
         E::Failed(Failed { reason, .. }) => {
             event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })
                 .and(holds::void(state, &member.intent)?)
-                .and(payment::void(state, member.proposal, reason)?)
+                .and(execution::void(state, member.proposal, reason)?)
         }
         _ => Events::default(),
     })

@@ -8,7 +8,7 @@ use super::DecisionResult;
 use crate::{
     AccountId, Amount, AssetAmounts, Intent, State,
     account::{self, Charge},
-    transfer::{ConfirmedPayment, TransferRequest},
+    transfer::{ConfirmedTransfer, TransferRequest},
 };
 use std::collections::BTreeSet;
 
@@ -84,7 +84,7 @@ pub(super) fn post(
 }
 
 /// Reverses a payment that a reorg reverted, and puts the refunded amounts back on hold.
-pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
+pub(super) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     let request = &payment.attempts.request;
     let restore = |id| {
         let hold = payment.holds.get(&id).copied().unwrap_or_default();

@@ -15,7 +15,7 @@ use crate::{
     max_internal_transfer_cost,
     policy::GasStation,
     reasons,
-    transfer::{self, ConfirmedPayment, InternalRequested, InternalTransfer, TransferRequest},
+    transfer::{self, ConfirmedTransfer, InternalRequested, InternalTransfer, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
         OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
@@ -436,7 +436,7 @@ fn post_transfer(
 }
 
 /// Reverses [`arrive`] after a reorg reverted the internal transfer.
-pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
+pub(super) fn undo(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
     let outpoint = payment.confirmed.outpoint();

@@ -16,6 +16,7 @@ mod ceremony;
 pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
+pub(crate) mod execution;
 mod freeze;
 pub(crate) mod holds;
 mod internal_transfers;
@@ -25,7 +26,6 @@ pub(crate) mod labels;
 mod max_balance;
 pub(crate) mod observers;
 pub(crate) mod own_node;
-pub(crate) mod payment;
 mod policy_change;
 mod prices;
 mod proposal;
@@ -46,6 +46,7 @@ pub use bulk_approval::{
     MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, explain_skipped,
 };
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
+pub(crate) use execution::{check_attempt, check_released};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use internal_transfers::InternalTransferLimits;
 pub(crate) use internal_transfers::{check_allowed, check_receiver};
@@ -57,7 +58,6 @@ pub use observers::{
     missing_observers,
 };
 pub use own_node::node_headroom;
-pub(crate) use payment::{check_attempt, check_released};
 pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
 pub use request::evaluate_policy;
 pub(crate) use request::{reevaluate, reevaluate_by_own_clock};
@@ -218,7 +218,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::HaltKey { key, halted } => ceremony::halt(state, key, halted),
         C::Freeze(set) => freeze::set(state, set),
-        C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),
+        C::StopTransfer { transfer, stopped } => execution::stop(state, transfer, stopped),
         C::QuotePrice(quoted) => prices::quote(state, quoted, now),
         C::RecordScreening(result) => screening::record_result(state, result, now),
         C::ReadList(read) => screening::read_list(state, read, now),
@@ -257,7 +257,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::RevertDeposit { deposit } => deposits::revert(state, deposit),
         C::AuthorizeAttempt { transfer, attempt, spends } => {
-            payment::authorize(state, transfer, attempt, spends, now)
+            execution::authorize(state, transfer, attempt, spends, now)
         }
         C::AuthorizeBatch { batch, members, attempt, utxos } => {
             batch::authorize(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
@@ -265,7 +265,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RecordRefusal { transfer, refused } => {
             state.decide_transfer(transfer, transfer::Command::RecordRefusal(refused))
         }
-        C::RecordPartial { transfer, partial } => payment::record_partial(state, transfer, partial),
+        C::RecordPartial { transfer, partial } => {
+            execution::record_partial(state, transfer, partial)
+        }
         C::RecordSigned { transfer, signed } => {
             state.decide_transfer(transfer, transfer::Command::RecordSigned(signed))
         }
@@ -276,7 +278,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             state.decide_transfer(transfer, transfer::Command::RecordBroadcast { attempt })
         }
         C::ConfirmTransfer { transfer, confirmed, change } => {
-            payment::confirm(state, transfer, confirmed, change)
+            execution::confirm(state, transfer, confirmed, change)
         }
         C::AuthorizeReturn { transfer, returned } => {
             stuck::authorize_return(state, transfer, returned, now)
@@ -293,10 +295,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),
         C::FailTransfer { transfer, reason, abstentions } => {
             stuck::check_nonce_gap(state, transfer)?;
-            payment::fail(state, transfer, &reason, abstentions)
+            execution::fail(state, transfer, &reason, abstentions)
         }
         C::FailTransferOnChain { transfer, attempt, fee, reason, block: _ } => {
-            payment::fail_on_chain(state, transfer, attempt, fee, &reason)
+            execution::fail_on_chain(state, transfer, attempt, fee, &reason)
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     deposit::DepositSeen,
     policy::{GasStation, OwnNode},
     reasons,
-    transfer::{ConfirmedPayment, InternalRequested, Transfer},
+    transfer::{ConfirmedTransfer, InternalRequested, Transfer},
     wallet::{ActiveWallet, OutPoint},
 };
 
@@ -121,7 +121,7 @@ pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Ref
 /// invented deposits, and then revert the withdrawals.
 pub(super) fn check_reverted_withdrawal(
     state: &State,
-    payment: &ConfirmedPayment,
+    payment: &ConfirmedTransfer,
 ) -> Result<(), Refusal> {
     let request = &payment.attempts.request;
     // An internal transfer opens or closes a channel, so its funds never left the node's balance.

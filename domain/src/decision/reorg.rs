@@ -9,7 +9,7 @@ use crate::{
     ErrorCode, Refusal, State, TransferId,
     attestation::AttestedFact,
     reasons,
-    transfer::{self, ConfirmedPayment, Transfer},
+    transfer::{self, ConfirmedTransfer, Transfer},
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
 
@@ -28,7 +28,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
 
 /// Restores the wallet's reservation of the UTXOs, or the nonce and balance, that the payment
 /// spent.
-fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> DecisionResult {
+fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedTransfer) -> DecisionResult {
     let not_reserved = || Refusal::new(ErrorCode::WalletReserved, reasons::reservation_not_found());
     let intent = &payment.attempts.request.intent;
     let confirmed = &payment.confirmed;
@@ -44,7 +44,7 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> D
 }
 
 /// Removes the reverted transaction's change from the wallet, even if other transfers have reserved or spent it since.
-fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
+fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     let wallet = payment.attempts.request.intent.wallet;
     let remove = |outpoint| state.decide_wallet(wallet, wallet::Command::RemoveUtxo(outpoint));
     payment.change.iter().cloned().map(remove).collect()

@@ -7,7 +7,7 @@
 //! payment to a listed address. In this file, *listed* means on such a list, not on the allowlist.
 
 use super::{
-    DecisionResult, accounts, clients, decide_on, deposits, payment,
+    DecisionResult, accounts, clients, decide_on, deposits, execution,
     prices::check_time,
     proposal::{self, NewProposal},
     request,
@@ -473,7 +473,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
         return ErrorCode::TransferState.refuse(reasons::transfer_has_no_refusal());
     };
     let refused = Refused { code, reason: reason.clone() };
-    payment::end(state, id, transfer::Command::Refuse(refused), &reason)
+    execution::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 
 /// Expires a transfer that screening did not clear by its deadline.
@@ -486,7 +486,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
     if now < until {
         return ErrorCode::TransferState.refuse(reasons::screening_deadline_not_reached(until));
     }
-    payment::end(state, id, transfer::Command::Expire, &reasons::not_screened_in_time())
+    execution::end(state, id, transfer::Command::Expire, &reasons::not_screened_in_time())
 }
 
 /// Cancels a transfer that is pending screening, or is approved but has no transaction yet, for
@@ -497,7 +497,7 @@ pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionRes
     if !matches!(transfer, Transfer::PendingScreening(_) | Transfer::Approved(_)) {
         return transfer.wrong_state();
     }
-    payment::end(state, id, transfer::Command::Cancel { user }, &reasons::canceled_by_initiator())
+    execution::end(state, id, transfer::Command::Cancel { user }, &reasons::canceled_by_initiator())
 }
 
 /// Checks that compliance officers may clear `check` manually for this subject.

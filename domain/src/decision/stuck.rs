@@ -7,8 +7,9 @@
 //! transaction spent their inputs.
 
 use super::{
-    DecisionResult, Events, freeze, observers,
-    payment::{charge, check_attempt, fulfill, release, void},
+    DecisionResult, Events,
+    execution::{charge, check_attempt, fulfill, release, void},
+    freeze, observers,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,

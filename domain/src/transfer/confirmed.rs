@@ -1,7 +1,8 @@
 //! The state of a transfer between confirmation and finalization.
 //!
-//! Until a payment is finalized, a reorg can still undo it. [`ConfirmedPayment`] retains everything
-//! needed to restore the transfer's attempts, the wallet's reservation and the accounts' holds.
+//! Until a payment is finalized, a reorg can still undo it. [`ConfirmedTransfer`] retains
+//! everything needed to restore the transfer's attempts, the wallet's reservation and the accounts'
+//! holds.
 
 use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::{
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// A confirmed payment that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ConfirmedPayment {
+pub struct ConfirmedTransfer {
     /// The transfer's attempts as they were at confirmation.
     pub attempts: Attempts,
     /// The event that confirmed the payment.
@@ -27,7 +28,7 @@ pub struct ConfirmedPayment {
     pub change: Vec<OutPoint>,
 }
 
-impl ConfirmedPayment {
+impl ConfirmedTransfer {
     pub(super) const fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
         Self { attempts, confirmed, spent: None, holds: BTreeMap::new(), change: Vec::new() }
     }

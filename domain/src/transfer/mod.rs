@@ -21,7 +21,7 @@ pub use attempts::{Attempts, SignedAttempt};
 pub(crate) use batch::fee_shares;
 pub use batch::{BatchRole, BatchWithdrawal, MAX_MEMBERS};
 pub use command::Command;
-pub use confirmed::ConfirmedPayment;
+pub use confirmed::ConfirmedTransfer;
 pub use event::*;
 pub use found::SupersededAttempt;
 pub use internal::InternalTransfer;
@@ -60,7 +60,7 @@ pub enum Transfer {
     /// A node accepted the signed transaction.
     Broadcast(Box<Attempts>),
     /// The payment is confirmed on chain, but a reorg can still undo it.
-    Confirmed(Box<ConfirmedPayment>),
+    Confirmed(Box<ConfirmedTransfer>),
     /// The transfer has ended, and its state can no longer change.
     Closed(ClosedTransfer),
 }
@@ -286,7 +286,7 @@ impl Transfer {
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
                 E::Confirmed(confirmed),
-            ) => Self::Confirmed(Box::new(ConfirmedPayment::new(*attempts, confirmed.clone()))),
+            ) => Self::Confirmed(Box::new(ConfirmedTransfer::new(*attempts, confirmed.clone()))),
             (Self::Signing(attempts), E::Unbatched(_)) => {
                 let batch_role = BatchRole::Returned;
                 Self::Approved(Box::new(TransferRequest { batch_role, ..attempts.request }))

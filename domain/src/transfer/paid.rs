@@ -65,7 +65,7 @@ impl PaidDestinations {
             None if self.unlisted.contains(&fingerprint(intent)) => {
                 unusual.push(TransferAnomaly::UnknownAmounts);
             }
-            None => unusual.push(TransferAnomaly::FirstPayment),
+            None => unusual.push(TransferAnomaly::FirstWithdrawal),
             Some(largest_by_asset) => {
                 let so_far =
                     largest_by_asset.get(&intent.asset.without_item()).copied().unwrap_or_default();

@@ -273,11 +273,11 @@ fn a_wildcard_allowlist_requires_a_velocity_limit_per_wallet() {
 #[test]
 fn the_approval_message_shows_whether_an_unlisted_address_was_ever_paid() {
     let mut ledger = paid_to_new_address();
-    let first_payment = to_new_address(&ledger, 2);
+    let first_withdrawal = to_new_address(&ledger, 2);
     let destination = to_new_address(&ledger, 1).destination;
     let second_payment = Intent { destination, ..to_new_address(&ledger, 3) };
     for (n, withdrawal, line) in [
-        (2, first_payment, "\nUNUSUAL:      nothing was ever paid to this destination\n"),
+        (2, first_withdrawal, "\nUNUSUAL:      nothing was ever paid to this destination\n"),
         (
             3,
             second_payment,

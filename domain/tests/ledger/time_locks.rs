@@ -70,7 +70,7 @@ fn a_proposal_flags_a_first_withdrawal_and_a_largest_amount() {
         }
     };
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(anomalies(&ledger, 1), [TransferAnomaly::FirstPayment]);
+    assert_eq!(anomalies(&ledger, 1), [TransferAnomaly::FirstWithdrawal]);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();

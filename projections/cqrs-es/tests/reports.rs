@@ -61,7 +61,7 @@ fn paid(account: &str, units: u128) -> (Stream, Event) {
     let custody = LedgerAccount::Custody(ANY.parse().unwrap());
     let fees = LedgerAccount::Fees(ANY.parse().unwrap());
     let entries = vec![
-        entry(client, custody, units, Purpose::Payment),
+        entry(client, custody, units, Purpose::Withdrawal),
         entry(fees, custody, 1, Purpose::NetworkFee),
     ];
     let asset = Network::LITECOIN_REGTEST.native_asset();
@@ -99,7 +99,7 @@ async fn the_example_reports_one_clients_movements() {
     append(&log, vec![paid(ACCOUNT, 5)]).await;
     events.update(&mut movements).await.unwrap();
     let expected =
-        ["2026-11-22T17:18:00.000002Z +7 Deposit", "2026-11-22T17:18:00.000003Z -5 Payment"];
+        ["2026-11-22T17:18:00.000002Z +7 Deposit", "2026-11-22T17:18:00.000003Z -5 Withdrawal"];
     assert_eq!(movements.lines, expected);
 }
 

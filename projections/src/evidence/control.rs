@@ -104,7 +104,7 @@ pub enum Section {
     Access,
     Changes,
     Keys,
-    Payments,
+    Transactions,
     Privacy,
     Continuity,
     Logging,

@@ -27,7 +27,7 @@ pub static DESTINATIONS: Projection = Projection {
         .found_by(Lookup::Part),
         Column::boolean("listed", "Whether the policy in force lists the address.").filterable(),
         Column::time("added_at", "When the address last came onto the policy's list.").optional(),
-        Column::integer("payment_count", "How many withdrawals to the address are confirmed."),
+        Column::integer("transfer_count", "How many withdrawals to the address are confirmed."),
         Column::json(
             "paid",
             r#"{"litecoin-regtest/ltc":"1000000"}"#,
@@ -64,7 +64,7 @@ fn insert_if_new(rows: &Rows<'_>, address: &str, network: &str) -> Result<(), Ap
         return Ok(());
     }
     rows.insert(json!({
-        "address": address, "network": network, "listed": false, "payment_count": 0, "paid": {},
+        "address": address, "network": network, "listed": false, "transfer_count": 0, "paid": {},
     }))
 }
 
@@ -109,9 +109,12 @@ fn count_payment(rows: &Rows<'_>, id: TransferId, paid: Option<Amount>) -> Resul
     insert_if_new(rows, address, network)?;
     let key: [&dyn Display; 2] = [&address, &network];
     rows.change(&key, |row| {
-        let count = row.get("payment_count").as_u64().ok_or(RowMisfit)?;
+        let count = row.get("transfer_count").as_u64().ok_or(RowMisfit)?;
         let count = count.checked_add(u64::from(paid.is_some())).ok_or(RowMisfit)?;
-        row.set("payment_count", count.checked_sub(u64::from(counted.is_some())).ok_or(RowMisfit)?);
+        row.set(
+            "transfer_count",
+            count.checked_sub(u64::from(counted.is_some())).ok_or(RowMisfit)?,
+        );
         let sums = row.0.get_mut("paid").and_then(Value::as_object_mut).ok_or(RowMisfit)?;
         let sum = sums.entry(transfer.text("asset")).or_insert_with(|| Value::from("0"));
         // The same money can come back and be paid again, so no rule limits this sum. It must not stop the projections.

@@ -45,7 +45,7 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::one_of(
             "purpose",
-            &["deposit", "payment", "network-fee", "book-transfer", "reversal"],
+            &["deposit", "withdrawal", "network-fee", "book-transfer", "reversal"],
             "`network-fee`: the account paid only a transfer's fee. `book-transfer`: money moved between accounts. \
              `reversal`: the blockchain dropped a deposit or a payment again.",
         ),
@@ -70,8 +70,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     let (entries, cause) = if let AccountEvent::Posted(posted) = event {
         (&posted.entries, cause_columns(rows, &posted.cause, &posted.entries)?)
     } else if let AccountEvent::HoldPosted(posted) = event {
-        let is_payment = has_purpose(&posted.entries, Purpose::Payment);
-        let purpose = if is_payment { Purpose::Payment } else { Purpose::NetworkFee };
+        let is_withdrawal = has_purpose(&posted.entries, Purpose::Withdrawal);
+        let purpose = if is_withdrawal { Purpose::Withdrawal } else { Purpose::NetworkFee };
         (&posted.entries, transfer_columns(rows, posted.transfer, purpose)?)
     } else {
         return Ok(());

@@ -69,7 +69,7 @@ fn a_report_has_each_controls_population_exceptions_and_samples() {
     assert_eq!(whole["samples"].as_array().unwrap().len(), 25);
     assert_eq!(whole["exceptions_found"], Value::Array(Vec::new()));
     // Compliance has not cleared the payment that was made.
-    let cleared = control(&json, "payments-are-cleared");
+    let cleared = control(&json, "transfers-are-cleared");
     assert_eq!(cleared["exceptions_found"][0]["subject"], transfer(1).to_string());
     assert_eq!(cleared["exceptions_found"].as_array().unwrap().len(), 1);
     let page = report.page().unwrap();

@@ -384,6 +384,6 @@ async fn a_destination_has_only_its_confirmed_payments() {
     let (_, projections, _directory) = request().await;
     let transfer = row(&projections, &TRANSFERS, transfer(1));
     let destination = row(&projections, &DESTINATIONS, transfer.text("destination"));
-    assert_eq!(destination.get("payment_count"), 1);
+    assert_eq!(destination.get("transfer_count"), 1);
     assert_eq!(destination.get("paid"), &json!({ "litecoin-regtest/ltc": "100000" }));
 }

@@ -47,7 +47,7 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_external_id() {
     ledger.run(Command::RevertTransfer { transfer: id });
     let (projections, _directory) = read_model(&ledger).await;
     let lines = postings(&projections);
-    assert_eq!(figures(&lines[1]), ["payment", "0", "100000", "700", "399300", "0"]);
+    assert_eq!(figures(&lines[1]), ["withdrawal", "0", "100000", "700", "399300", "0"]);
     assert_eq!(figures(&lines[2]), ["reversal", "100700", "0", "0", "500000", "0"]);
     for line in &lines[1..] {
         assert_eq!(
@@ -86,8 +86,8 @@ async fn each_member_of_a_batch_has_its_own_posting() {
     ledger.authorize_attempt(1, 1, Bytes(vec![2]), 500).unwrap();
     let (projections, _directory) = read_model(&ledger).await;
     let lines = postings(&projections);
-    assert_eq!(figures(&lines[1]), ["payment", "0", "50000", "450", "449550", "0"]);
-    assert_eq!(figures(&lines[2]), ["payment", "0", "50000", "450", "399100", "0"]);
+    assert_eq!(figures(&lines[1]), ["withdrawal", "0", "50000", "450", "449550", "0"]);
+    assert_eq!(figures(&lines[2]), ["withdrawal", "0", "50000", "450", "399100", "0"]);
     let of_transfer =
         |projection, n| rows(&projections, projection, Filter::equals("transaction", transfer(n)));
     assert_eq!(of_transfer(&TRANSFERS, 3)[0].get("batch"), &json!(transfer(21)));

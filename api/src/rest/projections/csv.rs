@@ -40,7 +40,7 @@ static EXPORTED: &[(&Projection, &str)] = &[
     (&CLIENTS, "label totals status class review_by created_at client"),
     (&ACCOUNTS, "client_label label asset total locked available overdraft client account"),
     (&WALLETS, "label network tier holdings created_at wallet"),
-    (&DESTINATIONS, "label network address listed added_at payment_count paid"),
+    (&DESTINATIONS, "label network address listed added_at transfer_count paid"),
 ];
 
 fn exported(projection: &Projection) -> Vec<&'static Column> {

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     FundsModel, TransferId, Txid,
-    decision::{batch, holds, payment, stuck},
+    decision::{batch, execution, holds, stuck},
     reasons,
     transfer::{self, CancellationApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
@@ -64,7 +64,11 @@ impl ProposalAction for CancelOnChain {
         let approve = CancellationApproved { proposal: approved.id };
         let events = state.decide_transfer(id, transfer::Command::ApproveCancellation(approve))?;
         let earlier = stuck::cancellation_proposal(state.transfer(id));
-        Ok(events.and(payment::void(state, earlier, &reasons::superseded_by_newer_cancellation())?))
+        Ok(events.and(execution::void(
+            state,
+            earlier,
+            &reasons::superseded_by_newer_cancellation(),
+        )?))
     }
 
     /// Signers require this approval in order to sign the cancellation.
@@ -97,7 +101,7 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
         let skipped = AccountNoncesSkipped { from: request.sender(), next };
         events = events.and(state.decide_wallet(wallet, wallet::Command::SkipNonces(skipped))?);
     }
-    Ok(events.and(payment::void_all_proposals(state, transfer, &reason)?))
+    Ok(events.and(execution::void_all_proposals(state, transfer, &reason)?))
 }
 
 impl ForeignTransaction {

@@ -32,7 +32,7 @@ pub struct ProposedTransfer {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum TransferAnomaly {
     /// This destination has never been paid.
-    FirstPayment,
+    FirstWithdrawal,
     /// The amount exceeds every earlier payment to this destination.
     LargestAmount {
         /// The largest earlier amount, in base units.
@@ -169,7 +169,7 @@ pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
 impl TransferAnomaly {
     fn describe(&self, state: &State, intent: &Intent) -> Phrase {
         match self {
-            Self::FirstPayment => phrase!("nothing was ever paid to this destination"),
+            Self::FirstWithdrawal => phrase!("nothing was ever paid to this destination"),
             Self::LargestAmount { so_far } => phrase!(
                 "more than was ever paid to this destination, {} at most",
                 quantity(state, *so_far, intent.asset.without_item())

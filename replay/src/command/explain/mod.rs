@@ -4,8 +4,8 @@
 
 mod custody;
 mod narrator;
-mod payment;
 mod transfer;
+mod transfer_narrator;
 
 use crate::output::{Output, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;

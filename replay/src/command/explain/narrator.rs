@@ -135,7 +135,7 @@ impl Narrator<'_> {
             lines.push(format!("The destination is known as {known_as}."));
             lines.push(format!("Rules that were checked: {}.", listed(rules)));
             lines.extend(unusual.iter().map(|circumstance| match circumstance {
-                TransferAnomaly::FirstPayment => {
+                TransferAnomaly::FirstWithdrawal => {
                     "Unusual: the first payment to this destination.".into()
                 }
                 TransferAnomaly::LargestAmount { so_far } => {

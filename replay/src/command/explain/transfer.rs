@@ -1,7 +1,9 @@
 //! Finds the events in the history of a transfer: its own, and those of its proposal, its checks, its freezes, and of
 //! the accounts and wallets that pay.
 
-use super::{ChapterTitle, Fact, Narrator, Story, SubjectState, payment::PaymentNarrator};
+use super::{
+    ChapterTitle, Fact, Narrator, Story, SubjectState, transfer_narrator::TransferNarrator,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, ReasonRenderer, RecordedEvent, State,
@@ -41,10 +43,10 @@ impl Story for TransferStory {
         self.note_book_transfer(narrator.state, recorded_event);
         self.note(narrator.state, recorded_event);
         let intent = self.intent.as_ref()?;
-        let payment = PaymentNarrator { narrator, intent };
+        let transfer_narrator = TransferNarrator { narrator, intent };
         let (chapter, text) = match (stream, event) {
             (Stream::Transfer(id), Event::Transfer(event)) if id == self.id => {
-                (chapter(event), payment.transfer(event))
+                (chapter(event), transfer_narrator.transfer(event))
             }
             (Stream::Proposal(id), Event::Proposal(proposal_event))
                 if Some(id) == self.proposal =>
@@ -57,11 +59,11 @@ impl Story for TransferStory {
                 });
             }
             (Stream::Account(id), Event::Account(event)) => {
-                (ChapterTitle::Transaction, payment.account(id, event)?)
+                (ChapterTitle::Transaction, transfer_narrator.account(id, event)?)
             }
             (Stream::Wallet(_), Event::Wallet(event)) => {
                 let transaction = self.transaction.as_ref();
-                (ChapterTitle::Transaction, payment.wallet(stream, event, transaction)?)
+                (ChapterTitle::Transaction, transfer_narrator.wallet(stream, event, transaction)?)
             }
             (Stream::Screening(id), Event::Screening(event))
                 if id == ScreeningSubject::Transfer(self.id).id() =>

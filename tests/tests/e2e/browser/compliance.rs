@@ -42,7 +42,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     auditor
         .wait("/controls", TIMEOUT, |report| report["log"]["after"]["size"].as_u64() >= Some(last));
     // The policy requires no checks, so the control reports the payment as an exception.
-    let control = "/compliance/controls/payments-are-cleared";
+    let control = "/compliance/controls/transfers-are-cleared";
     reads(&strongroom, &browser, &[(control, "1 exception"), ("/compliance", "exceptions since")]);
     browser.tab_to(&format!("a.button[href='{control}']"));
     browser.press(Key::Enter);

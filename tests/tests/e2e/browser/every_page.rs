@@ -57,7 +57,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         "/wallets/{id}" => format!("/wallets/{}", custody.wallet),
         "/approvals/{proposal}" => format!("/approvals/{proposal}"),
         "/users/{id}" => format!("/users/{user}"),
-        "/compliance/controls/{id}" => "/compliance/controls/payments-are-cleared".to_owned(),
+        "/compliance/controls/{id}" => "/compliance/controls/transfers-are-cleared".to_owned(),
         "/receipts/{position}" => "/receipts/1".to_owned(),
         _ => {
             assert!(!path.contains('{'), "{path} needs an example here");

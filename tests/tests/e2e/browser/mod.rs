@@ -16,11 +16,11 @@ mod new_wallet;
 mod newcomer;
 mod officer;
 mod officers;
-mod payments;
 mod policy;
 mod review;
 mod security;
 mod users;
+mod withdrawals;
 
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;

@@ -2,12 +2,11 @@
 //! real litecoind that finds the funds, proposes a payment and accepts it. No server runs.
 
 mod cosigner;
-mod payments;
+mod withdrawals;
 
 use bitcoin::{Amount as Sats, OutPoint as Spent, Transaction, consensus::encode};
 pub(crate) use cosigner::Cosigner;
 use cosigner::{offline, with_fee};
-pub(crate) use payments::{PsbtFiles, prove, psbt, sign};
 use serde_json::{Value, json};
 use std::fs;
 use strongroom_chains::bitcoin::{
@@ -23,6 +22,7 @@ use strongroom_sandbox::{
     regtest::{BitcoinRegtest as _, Core},
 };
 use tempfile::TempDir;
+pub(crate) use withdrawals::{PsbtFiles, prove, psbt, sign};
 
 const NETWORK: [&str; 2] = ["--network", "litecoin-regtest"];
 

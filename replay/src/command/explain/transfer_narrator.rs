@@ -17,12 +17,12 @@ use strongroom_domain::{
 
 const VERIFIED: &str = "The signatures were verified over exactly the authorized transaction.";
 
-pub(super) struct PaymentNarrator<'a> {
+pub(super) struct TransferNarrator<'a> {
     pub(super) narrator: Narrator<'a>,
     pub(super) intent: &'a Intent,
 }
 
-impl PaymentNarrator<'_> {
+impl TransferNarrator<'_> {
     #[expect(clippy::too_many_lines, reason = "one arm for each event, and nothing else")]
     pub(super) fn transfer(&self, event: &TransferEvent) -> String {
         match event {

@@ -60,7 +60,7 @@ fn the_linter_finds_a_rule_that_never_applies() {
         |error| error.to_string().split(' ').next().unwrap().parse::<usize>().unwrap(),
         |_| 0,
     );
-    let never = "[[rule]]\nid = \"of-nobody\"\nassets = [\"litecoin/ltc\"]\ndelay = \"1h\"\n";
+    let never = "[[rule]]\nid = \"never-applies\"\nassets = [\"litecoin/ltc\"]\ndelay = \"1h\"\n";
     fs::write(&policy, format!("{POLICY}\n{never}")).unwrap();
     let error = run(&lint).unwrap_err().to_string();
     assert_eq!(error.split(' ').next().unwrap().parse::<usize>().unwrap(), before + 1, "{error}");

@@ -81,11 +81,11 @@ fn table() -> String {
         if routes.is_empty() {
             routes.push("`propose` with this subject".to_owned());
         }
-        let anybody = if authorization.is_public(operation.name) { "yes" } else { "·" };
+        let public = if authorization.is_public(operation.name) { "yes" } else { "·" };
         let cells = Role::ALL.map(|role| cell(&authorization, role, operation.name));
         let name = operation.name;
         let routes = routes.join(", ");
-        let _ = writeln!(text, "| `{name}` | {routes} | {anybody} | {} |", cells.join(" | "));
+        let _ = writeln!(text, "| `{name}` | {routes} | {public} | {} |", cells.join(" | "));
     }
     text
 }

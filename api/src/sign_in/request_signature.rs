@@ -384,7 +384,7 @@ mod tests {
             &[("nonce", "")],
             &[("keyid", "")],
             &[("nonce", "\"short\"")],
-            &[("keyid", "\"somebody\"")],
+            &[("keyid", "\"test-user\"")],
             &[("alg", "\"rsa-v1_5-sha256\"")],
             &[("tag", "\"x\"")],
             &[("created", &at(NOW + 6)), ("expires", &at(NOW + 30))],

@@ -215,11 +215,11 @@ mod tests {
         assert_eq!(encode(moved, from, to, amount), data);
         let approve = CALL.replacen("a9059cbb", "095ea7b3", 1);
         let permit = CALL.replacen("a9059cbb", "d505accf", 1);
-        let to_nobody = CALL.replacen("00000000", "00000001", 1);
+        let bad_address = CALL.replacen("00000000", "00000001", 1);
         let too_much = CALL.replacen("0000000ee6b280", "0000000ee6b280ff", 1);
         let above_128_bits = format!("{}01{}", &CALL[..102], &CALL[104..]);
         assert_eq!(decode(&hex::decode(above_128_bits).unwrap()), None);
-        for wrong in [approve.as_str(), &permit, &to_nobody, &too_much, &CALL[..134], ""] {
+        for wrong in [approve.as_str(), &permit, &bad_address, &too_much, &CALL[..134], ""] {
             assert_eq!(decode(&hex::decode(wrong).unwrap()), None, "{wrong}");
         }
     }

@@ -76,7 +76,7 @@ fn a_policy_in_euros_has_no_values_in_dollars() {
 #[test]
 fn the_allowlist_can_admit_any_address_under_a_limit() {
     let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
-                  [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
+                  [[destination]]\nlabel = \"any-payee\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
                   [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
                   velocity = { window = \"24h\", per = \"wallet\", max = \"0.5 bitcoin/btc\" }\n";
     let read_back = write(&read(policy, 1).unwrap()).unwrap();

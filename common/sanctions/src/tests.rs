@@ -39,12 +39,12 @@ fn read(list: &str, text: &str) -> Result<File, InvalidFile> {
 }
 
 /// Ids, names and years of birth.
-fn people(file: &File) -> Vec<(&str, Vec<&str>, Vec<u16>)> {
-    let people = file.entries.iter().map(|Entry { id, names, born, .. }| {
+fn persons(file: &File) -> Vec<(&str, Vec<&str>, Vec<u16>)> {
+    let persons = file.entries.iter().map(|Entry { id, names, born, .. }| {
         let names = names.iter().map(String::as_str).collect();
         (id.as_str(), names, born.iter().copied().collect())
     });
-    people.collect()
+    persons.collect()
 }
 
 /// It gives names, years of birth and its date.
@@ -53,11 +53,11 @@ fn the_file_of_every_publisher_is_read() {
     let un = read("un", UN).unwrap();
     assert_eq!(un.published, Some(day("2026", "2", "27").unwrap()));
     assert_eq!(un.entries.len(), 5);
-    assert_eq!(people(&un)[0], ("CDi.001", vec!["ERIC BADEGE"], vec![1971]));
-    assert_eq!(people(&un)[2].2, [1973, 1974]);
+    assert_eq!(persons(&un)[0], ("CDi.001", vec!["ERIC BADEGE"], vec![1971]));
+    assert_eq!(persons(&un)[2].2, [1973, 1974]);
     let ofac = read("ofac-sdn", OFAC).unwrap();
     assert_eq!(ofac.published, Some(day("2026", "10", "28").unwrap()));
-    assert_eq!(people(&ofac)[1], ("2", vec!["José P&REZ", "PEPE"], vec![1960]));
+    assert_eq!(persons(&ofac)[1], ("2", vec!["José P&REZ", "PEPE"], vec![1960]));
     assert_eq!(
         ofac.addresses(),
         equivalent_addresses("0x098b716b8aaf21512996dc57eb0615e2383e2f96")
@@ -65,11 +65,11 @@ fn the_file_of_every_publisher_is_read() {
     let eu = read("eu", EU).unwrap();
     assert_eq!(eu.published, Some(day("2026", "10", "23").unwrap()));
     let saddam = ("13", vec!["Saddam Hussein Al-Tikriti", "Abu Ali"], vec![1937]);
-    assert_eq!(people(&eu), [saddam, ("20", vec!["Bank; of somewhere"], vec![])]);
+    assert_eq!(persons(&eu), [saddam, ("20", vec!["Bank; of somewhere"], vec![])]);
     let uk = read("uk", UK).unwrap();
     assert_eq!(uk.published, Some(day("2026", "2", "13").unwrap()));
     let petrov = ("RUS0042", vec!["Ivan Ivanovich PETROV", "Ivan PETROFF"], vec![1966]);
-    assert_eq!(people(&uk), [petrov]);
+    assert_eq!(persons(&uk), [petrov]);
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn only_complete_latin_names_can_be_compared_with_every_entry() {
 }
 
 #[test]
-fn people_are_compared_with_people_and_whole_names() {
+fn persons_are_compared_with_persons_and_whole_names() {
     let entry = |id: &str, is_person, names: [&str; 2], born: u16| Entry {
         id: id.to_owned(),
         names: names.map(str::to_owned).to_vec(),
@@ -335,20 +335,20 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     }
     assert!(doubtful <= 1, "{doubtful} of 100 ordinary names need a manual check");
     // One alias of each person is left out, and looked for.
-    let mut people = 0;
+    let mut persons = 0;
     let mut recognized = 0;
     for entry in list.entries.iter().filter(|entry| entry.names.len() > 1) {
         let mut others = entry.clone();
         let alias = Name::new(&others.names.remove(1));
         let others = Names::from_file(&File::new(None, vec![others]));
-        people += 1;
+        persons += 1;
         recognized += usize::from(!others.like(&alias, None, false, 88).is_empty());
     }
     println!(
-        "{doubtful} of 100 ordinary names, {recognized} of {people} listed individuals by another alias"
+        "{doubtful} of 100 ordinary names, {recognized} of {persons} listed individuals by another alias"
     );
     assert!(
-        recognized * 2 > people,
-        "{recognized} of {people} individuals are found by another alias"
+        recognized * 2 > persons,
+        "{recognized} of {persons} individuals are found by another alias"
     );
 }

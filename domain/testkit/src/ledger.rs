@@ -18,7 +18,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 
-const DEFAULT_ACTOR: &str = "somebody";
+const DEFAULT_ACTOR: &str = "operator";
 
 /// Verifies entries without the content checks in `chains`, which placeholder addresses and
 /// transactions would fail.

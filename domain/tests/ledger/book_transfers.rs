@@ -195,7 +195,7 @@ fn a_policy_must_require_a_valid_quorum_for_book_transfers() {
     for (book_transfers, code) in [
         (quorum(1, "treasury"), ErrorCode::PolicyInvalid),
         ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), ErrorCode::PolicyInvalid),
-        (quorum(2, "nobody"), ErrorCode::QuorumUnmeetable),
+        (quorum(2, "unknown"), ErrorCode::QuorumUnmeetable),
         (quorum(3, "treasury"), ErrorCode::GovernanceTooWeak),
     ] {
         let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {

@@ -85,7 +85,7 @@ fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
     let entry = EntryRef {
         position: Position::FIRST,
         time: "2026-11-22T12:00:00.000000Z".parse().unwrap(),
-        actor: "somebody",
+        actor: "operator",
         payload_root: Digest::ZERO,
         prev: Digest::ZERO,
     };

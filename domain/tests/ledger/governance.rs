@@ -352,7 +352,7 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // The group has four members, but Ann is also an initiator and can't approve her own requests.
     refused(&ledger, change_quorum(&four), ErrorCode::QuorumUnmeetable);
-    let empty_group = [Requirement { approvals: 2, group: label("nobody") }];
+    let empty_group = [Requirement { approvals: 2, group: label("unknown") }];
     refused(&ledger, change_quorum(&empty_group), ErrorCode::QuorumUnmeetable);
     let single = [Requirement { approvals: 1, group: label("treasury") }];
     refused(&ledger, change_quorum(&single), ErrorCode::QuorumUnmeetable);

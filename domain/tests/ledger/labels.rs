@@ -104,7 +104,7 @@ fn an_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
     ] {
         assert!(before.contains(&line), "{line}: {before}");
     }
-    ledger.execute(change_label(LabelTarget::Client(CLIENT), "Somebody else")).unwrap();
+    ledger.execute(change_label(LabelTarget::Client(CLIENT), "Another client")).unwrap();
     ledger.execute(propose(&ledger, 1, rename(WALLET, "Withdrawals"))).unwrap();
     same_text(
         "approve-rename.v1.txt",
@@ -116,6 +116,6 @@ fn an_approval_message_keeps_the_labels_from_when_its_proposal_opened() {
     ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
     let after = ledger.approval_message(transfer_proposal(2), ANN, Vote::Approve);
     assert!(
-        after.contains("known as Withdrawals\n") && after.contains("known as \"Somebody else\"\n")
+        after.contains("known as Withdrawals\n") && after.contains("known as \"Another client\"\n")
     );
 }

@@ -128,7 +128,7 @@ fn enact_node_policy(ledger: &mut TestLedger) {
         for (network, to, name) in [
             (BTC.network(), FUNDING, "own-node"),
             (BTC.network(), EXCHANGE, "exchange-btc"),
-            (LIGHTNING, Address::ANY, "anybody"),
+            (LIGHTNING, Address::ANY, "any-payee"),
         ] {
             let address = address(to);
             let label = label(name);

@@ -101,7 +101,7 @@ fn the_next_policy_must_be_valid_and_have_the_next_version() {
         let command = propose(&ledger, PROPOSAL, change);
         ledger.refused(command, ErrorCode::PolicyInvalid);
     }
-    let unmeetable = rule("strangers", Approvals { require: quorum(2, "nobody") });
+    let unmeetable = rule("strangers", Approvals { require: quorum(2, "unknown") });
     let unmeetable = propose(&ledger, PROPOSAL, |policy| policy.rules.push(unmeetable));
     ledger.refused(unmeetable, ErrorCode::QuorumUnmeetable);
 }

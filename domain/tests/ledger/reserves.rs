@@ -418,7 +418,7 @@ fn forged_steps_of_an_epoch_are_refused() {
     let impossible_count = counted(&ledger, LTC_WALLET, MONEY, MONEY + 1);
     ledger.refused(Command::CountReserves(impossible_count), ErrorCode::ReservesState);
     ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), ErrorCode::ReservesState);
-    let reason = "nobody asked".to_owned();
+    let reason = "not requested".to_owned();
     let aborted = Aborted { epoch: 1, user: AUDITOR, reason };
     ledger.refused(Command::AbortReserves(aborted), ErrorCode::RoleMissing);
     let remarked = remarked(1, AUDITOR, Remark::Confirmed);

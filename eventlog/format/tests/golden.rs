@@ -139,7 +139,7 @@ fn each_kind_of_corruption_has_its_own_error() {
     assert!(matches!(error, ChainError::PayloadMismatch { position, .. } if position == at(3)));
     let error = corrupt(|log| log[2].payload[0] = b'{');
     assert!(matches!(error, ChainError::Payload { position, .. } if position == at(3)));
-    let error = corrupt(|log| replace_in_entry(log, 1, "person:", "nobody:"));
+    let error = corrupt(|log| replace_in_entry(log, 1, "person:", "forged:"));
     assert!(matches!(error, ChainError::PrevMismatch { position, .. } if position == at(3)));
     let error = corrupt(|log| replace_in_entry(log, 1, "person:", "person "));
     assert!(matches!(error, ChainError::Malformed { position, .. } if position == at(2)));
@@ -192,7 +192,7 @@ fn the_auditors_scripts_find_each_kind_of_corruption() {
         (|log| log.swap(1, 3), "entry 2: position is 4"),
         (|log| log.insert(2, log[1].clone()), "entry 3: position is 2"),
         (|log| log[2].payload[4] ^= 1, "entry 3: payload"),
-        (|log| replace_in_entry(log, 1, "person:", "nobody:"), "entry 3: prev"),
+        (|log| replace_in_entry(log, 1, "person:", "forged:"), "entry 3: prev"),
     ];
     for (corruption, expected) in corruptions {
         let mut log = pairs();

@@ -223,7 +223,7 @@ pub async fn an_empty_log_is_empty(log: &impl AppendLog) {
     assert_eq!(log.head(), Head::EMPTY);
     assert_eq!(log.read_from(Position::START, 10).await.unwrap(), []);
     assert_eq!(log.read_from(position(7), 10).await.unwrap(), []);
-    assert_eq!(log.outcome("nobody", "nothing").await.unwrap(), None);
+    assert_eq!(log.outcome("unknown", "nothing").await.unwrap(), None);
 }
 
 /// Each append advances the head by the time it is acknowledged, and is stored byte for byte.

@@ -116,7 +116,7 @@ async fn an_auditor_compares_disclosed_records_with_the_log() {
     let dir = LogDir::new(&ledger).await;
     let documents = dir.file("records");
     fs::create_dir(&documents).unwrap();
-    let record = b"64 random bytes, and somebody's data";
+    let record = b"64 random bytes, and a client's data";
     let commitment = record_commitment(record);
     admit(&mut ledger, commitment);
     dir.update(&ledger).await;
@@ -126,7 +126,7 @@ async fn an_auditor_compares_disclosed_records_with_the_log() {
     fs::write(&file, record).unwrap();
     let (exit_code, output) = compare();
     assert!(exit_code == 0 && output.contains(&format!("{commitment}  entries")), "{output}");
-    fs::write(&file, "64 random bytes, and somebody else's data").unwrap();
+    fs::write(&file, "64 random bytes, and another client's data").unwrap();
     assert_eq!(compare().0, is_wrong, "the record was changed");
     fs::write(&file, record).unwrap();
     fs::write(documents.join(record_commitment(b"another").to_string()), "another").unwrap();

@@ -115,7 +115,7 @@ fn write_machine_config(strongroom: &Deployment) {
     let passphrase = strongroom.server.directory.join("passphrase");
     std::fs::copy(&passphrase, directory.join("passphrase")).expect("a copy");
     // The filter has the node's real password, and asks for none.
-    write_private(&directory.join("cookie"), "anybody:anything");
+    write_private(&directory.join("cookie"), "user:password");
     let mut config = std::fs::read_to_string(strongroom.server.config()).expect("a configuration");
     for (outside, inside) in [
         (strongroom.server.data.clone(), "/var/lib/strongroom"),

@@ -37,7 +37,7 @@ use crate::{
     ComplianceStore, CustodyClient, NameItem,
     access_log::AccessLogEntry,
     names::{compare_names, rules},
-    people,
+    persons,
     private::{GENERAL, Kind, Person, Record},
     reasons,
     retention::left_at,
@@ -212,7 +212,7 @@ impl Intake {
         } else {
             // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
             for subject in self.store.private.subjects_of(parties.client)? {
-                if !people(&self.store.private, subject)?.0.is_empty() {
+                if !persons(&self.store.private, subject)?.0.is_empty() {
                     return Err(Refusal::new(
                         ErrorCode::SubjectInvalid,
                         reasons::identity_already_stored(),

@@ -69,7 +69,7 @@ pub use command::ComplianceCommand;
 pub use custody::CustodyClient;
 pub use intake::Intake;
 pub use lists::Lists;
-pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, people};
+pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, persons};
 pub use retention::{PersonalDataJob, RetentionProgress};
 pub use reviews::for_officers;
 pub use store::ComplianceStore;

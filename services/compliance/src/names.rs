@@ -135,7 +135,7 @@ impl NameIndex {
         private_store: &Store,
         subject: SubjectId,
     ) -> Result<(Vec<Person>, BTreeSet<Match>), StoreError> {
-        let (known_as, dismissed_entries) = people(private_store, subject)?;
+        let (known_as, dismissed_entries) = persons(private_store, subject)?;
         let mut similar = BTreeSet::new();
         for person in &known_as {
             similar.extend(self.matches(person)?);
@@ -158,29 +158,29 @@ impl NameIndex {
 /// A data subject's identities, and the entries of lists of which officers said that they are
 /// false positives. What is stored for the travel rule counts only if no person is stored for the
 /// identity.
-pub fn people(
+pub fn persons(
     private_store: &Store,
     subject: SubjectId,
 ) -> Result<(Vec<Person>, BTreeSet<String>), StoreError> {
-    let mut people = Vec::new();
+    let mut persons = Vec::new();
     let mut dismissed_entries = BTreeSet::new();
     for purpose in [Purpose::Identity, Purpose::TravelRule] {
-        if !people.is_empty() {
+        if !persons.is_empty() {
             break;
         }
         // Not what is known about payments: clients have thousands of them.
         for (_, record) in private_store.records_about(subject, purpose, GENERAL)? {
             if record.head.kind == Kind::Person {
-                people.push(record.read()?);
+                persons.push(record.read()?);
             } else if record.head.kind == Kind::NotListed {
                 dismissed_entries.extend(record.read::<NotListed>()?.entries);
             }
         }
     }
     dismissed_entries.retain(|entry| !entry.ends_with(INCOMPLETE));
-    let records = people.clone();
-    people.retain(|person| !records.iter().any(|record| completes(record, person)));
-    Ok((people, dismissed_entries))
+    let records = persons.clone();
+    persons.retain(|person| !records.iter().any(|record| completes(record, person)));
+    Ok((persons, dismissed_entries))
 }
 
 /// Whether one record says the same as another and has more names, such as one in Latin letters. Records can't be
@@ -208,7 +208,7 @@ pub fn compare_next(
     let subjects = private_store.subjects(after)?;
     let mut similar = BTreeSet::new();
     for subject in &subjects {
-        let (known_as, dismissed_entries) = people(private_store, *subject)?;
+        let (known_as, dismissed_entries) = persons(private_store, *subject)?;
         let matched = known_as.iter().flat_map(|person| matches(list, names, person, names_at));
         if matched.filter(|matched| !dismissed_entries.contains(&matched.entry)).count() > 0 {
             similar.insert(*subject);
@@ -378,8 +378,8 @@ impl Job for NameWatch {
     type Scratch = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let people = self.store.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
-        people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
+        let persons = self.store.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
+        persons.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<NameItem> {
@@ -399,7 +399,7 @@ impl Job for NameWatch {
 
 #[cfg(test)]
 mod tests {
-    use super::{Names, comparison_settings, matches, new_names, people};
+    use super::{Names, comparison_settings, matches, new_names, persons};
     use crate::{
         access_log::tests::test_stores,
         private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
@@ -440,7 +440,7 @@ mod tests {
         let (key, sealed) = rows.into_iter().find(|(key, _)| key.ends_with(&passport)).unwrap();
         assert!(tables.swap(&[Swap { key, from: Some(sealed), to: Some(Vec::new()) }]).unwrap());
         assert!(private_store.records(subject, purpose).is_err());
-        assert_eq!(people(&private_store, subject).unwrap().0, [person]);
+        assert_eq!(persons(&private_store, subject).unwrap().0, [person]);
     }
 
     #[test]
@@ -459,7 +459,7 @@ mod tests {
         let other = add(&["هاشم بدر"], Some(1990));
         add(&["هاشم بدر"], Some(1971));
         let complete = add(&["Badr, Hashim", "هاشم بدر"], Some(1971));
-        let (known_as, _) = people(&private_store, client.into()).unwrap();
+        let (known_as, _) = persons(&private_store, client.into()).unwrap();
         assert!(known_as.len() == 2 && known_as.contains(&complete) && known_as.contains(&other));
     }
 
@@ -475,7 +475,7 @@ mod tests {
             Record::json(client.into(), Purpose::Identity, Kind::NotListed, now, &dismissed)
                 .unwrap();
         private_store.add(client, &record, now).unwrap();
-        let (_, dismissed_entries) = people(&private_store, client.into()).unwrap();
+        let (_, dismissed_entries) = persons(&private_store, client.into()).unwrap();
         assert!(dismissed_entries.iter().eq(["un/7", "un/unreadable-name"]));
     }
 
@@ -524,7 +524,7 @@ mod tests {
         };
         let text = include_str!("../../../common/sanctions/src/tests/un.xml");
         let newest = put(text);
-        let earlier = put(&text.replace("BADEGE", "SOMEBODY"));
+        let earlier = put(&text.replace("BADEGE", "STRANGER"));
         let list = Label::try_from("un".to_owned()).unwrap();
         let is_like = |before: &str, name: &str| {
             let names = new_names(directory.path(), &list, before, newest, NAMES_AT).unwrap();

@@ -325,7 +325,7 @@ impl Cast {
         let blocked =
             [("accomplice", self.accomplice.clone()), ("attacker", self.payees[3].clone())];
         let labels = blocked.iter().map(|(name, _)| label(name)).collect();
-        for (name, address) in [("anybody", any_address)].into_iter().chain(blocked) {
+        for (name, address) in [("any-payee", any_address)].into_iter().chain(blocked) {
             destinations.push(Destination {
                 network,
                 address,

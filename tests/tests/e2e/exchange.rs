@@ -42,7 +42,7 @@ fn an_exchange_runs_its_day_without_humans() {
     each_line_of_a_statement_has_a_receipt(&strongroom, &exchange);
 
     let attacker = Attacker::new(&strongroom, &exchange, &compliance);
-    let unordered = attacker.request(&attacker.withdrawal("nobody-ordered-it", SMALL));
+    let unordered = attacker.request(&attacker.withdrawal("never-ordered", SMALL));
     attacker.changed_withdrawals_are_rejected();
     attacker.a_changed_book_transfer_is_rejected();
     attacker.the_fee_stays_below_the_policys_max_fee();

@@ -28,7 +28,7 @@ pub(crate) enum Flaw {
     /// The server fails a transfer without abstentions, and signers accept it.
     FailsWithoutAbstentions,
     /// The server never asks other signers than those of the first attempt.
-    AsksNobodyElse,
+    AsksNoOtherSigners,
     /// The server never gives up a transfer.
     NeverGivesUp,
     /// The server releases a hold but keeps the UTXOs reserved.
@@ -55,7 +55,7 @@ impl Flaw {
     /// The flaws that the model of an honest server must find, each with the property that it must
     /// violate.
     pub(crate) const HONEST: &'static [(Self, &'static str)] = &[
-        (Self::AsksNobodyElse, ENDS),
+        (Self::AsksNoOtherSigners, ENDS),
         (Self::NeverGivesUp, ENDS_AT_LAST),
         (Self::FailsWithoutAbstentions, TRUE),
     ];

@@ -356,7 +356,9 @@ impl Honest {
         });
         match next {
             NextAttempt::Repeat | NextAttempt::Wait(_) | NextAttempt::Blocked(_) => Some(moment),
-            NextAttempt::Authorize(_) if self.flaw == Some(Flaw::AsksNobodyElse) => Some(moment),
+            NextAttempt::Authorize(_) if self.flaw == Some(Flaw::AsksNoOtherSigners) => {
+                Some(moment)
+            }
             NextAttempt::Authorize(signers) => {
                 self.authorize(&moment, tx, set(&signers)).or(Some(moment))
             }

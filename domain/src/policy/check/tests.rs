@@ -154,7 +154,7 @@ fn the_wildcard_destination_requires_a_velocity_limit() {
         |window_s, network: Network, (limited, per, max): (Network, LimitPer, VelocityLimit)| {
             let mut policy = valid_policy();
             let address = address("any");
-            let label = label("anybody");
+            let label = label("any-payee");
             policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
             let scope = Scope { networks: [limited].into(), ..Scope::default() };
             policy.rules.push(scoped("x", scope, Velocity { window_s, per, max }));

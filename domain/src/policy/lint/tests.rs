@@ -62,7 +62,7 @@ fn tokens_whose_symbols_look_alike_are_found() {
 #[test]
 fn a_rule_that_can_never_fire_is_found() {
     let unknown_label =
-        Scope { destinations: BTreeSet::from([label("nobody")]), ..Scope::default() };
+        Scope { destinations: BTreeSet::from([label("unknown")]), ..Scope::default() };
     let elsewhere = Scope { networks: BTreeSet::from([Network::ETHEREUM_DEV]), ..only(LTC) };
     for (scope, effect) in [
         (unknown_label, RuleEffect::Forbid),

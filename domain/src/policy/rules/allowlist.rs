@@ -164,7 +164,7 @@ mod tests {
         let mut input = TestTransfer::new();
         let mut open = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         let network = LTC.network();
-        let label = label("anybody");
+        let label = label("any-payee");
         open.destinations.push(Destination {
             network,
             address: address("any"),

@@ -128,15 +128,15 @@ mod tests {
     }
 
     #[test]
-    fn approvals_by_nobody_or_by_one_user_are_too_few() {
+    fn fewer_than_two_approvals_are_too_few() {
         let input = TestTransfer::new();
-        let mut nobody = policy([]);
-        nobody.rules.remove(1);
-        assert_eq!(input.refused(&nobody), ["approvals", "maker-not-checker"]);
-        let denial = input.ask(&nobody).allowed().unwrap_err().reason;
+        let mut lax = policy([]);
+        lax.rules.remove(1);
+        assert_eq!(input.refused(&lax), ["approvals", "maker-not-checker"]);
+        let denial = input.ask(&lax).allowed().unwrap_err().reason;
         assert_eq!(denial.cause(), Some(&crate::reasons::no_approval_rule()));
-        nobody.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
-        input.is_refused(&nobody, "approvals");
+        lax.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
+        input.is_refused(&lax, "approvals");
         let unknown = rule("x-ghosts", Approvals { require: vec![ask(2, "ghosts")] });
         assert_eq!(input.refused(&policy([unknown])), ["approvals", "maker-not-checker"]);
     }

@@ -175,7 +175,7 @@ fn only_a_quorum_allows_book_transfers() {
 /// The wildcard destination, which matches every address not otherwise listed.
 fn wildcard_destination() -> Destination {
     let address = address(Address::ANY);
-    Destination { network: LTC.network(), address, label: label("anybody"), calls: Vec::new() }
+    Destination { network: LTC.network(), address, label: label("any-payee"), calls: Vec::new() }
 }
 
 /// Removing an allowlist entry also removes its label. If the address can still be paid (through

@@ -14,7 +14,7 @@ fuzz_target!(|input: (u64, u64, Vec<[u8; 32]>, String)| {
     let (a, b, hashes, path) = input;
     let proof: Vec<Digest> = hashes.into_iter().map(Digest).collect();
     // No proof leads to this root, short of a hash collision.
-    let root = leaf_hash(b"a root that nobody hashes to");
+    let root = leaf_hash(b"a root that no proof leads to");
     let (old, new) = (TreeHead { size: a, root }, TreeHead { size: b, root });
     assert!(verify_inclusion(leaf_hash(b"leaf"), a, new, &proof).is_err());
     // A tree is consistent with itself, so equal sizes can legitimately verify.

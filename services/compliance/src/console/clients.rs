@@ -44,7 +44,7 @@ struct ClientData {
     id: SubjectId,
     /// `None`: a party related to a client.
     status: Option<String>,
-    people: Vec<Person>,
+    persons: Vec<Person>,
     /// Owners, payees and others whose data is kept as long as the client's.
     around: Vec<SubjectId>,
     /// The time, purpose, kind and commitment of each record.
@@ -110,14 +110,14 @@ fn client_data(
     if status.is_none() && private_store.client_of(id)?.is_none() {
         return Ok(None);
     }
-    let mut people = Vec::new();
+    let mut persons = Vec::new();
     let mut records = Vec::new();
     // Cases have pages of their own, for the users who are assigned to them.
     for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
         for topic in [GENERAL, DOCUMENTS].into_iter().chain(payment) {
             for (commitment, record) in private_store.records_about(id, purpose, topic)? {
                 if record.head.kind == Kind::Person {
-                    people.push(record.read::<Person>()?);
+                    persons.push(record.read::<Person>()?);
                 }
                 records.push((record.head.at, purpose, kind_name(record.head.kind), commitment));
             }
@@ -132,5 +132,5 @@ fn client_data(
     let mut around = private_store.subjects_of(client)?;
     around.retain(|other| *other != id);
     around.truncate(MAX_SHOWN);
-    Ok(Some(ClientData { id, status, people, around, records, left_out }))
+    Ok(Some(ClientData { id, status, persons, around, records, left_out }))
 }

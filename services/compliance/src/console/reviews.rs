@@ -28,7 +28,7 @@ use super::{Officer, START, Site};
 use crate::{
     for_officers,
     payment::{Payment, topic_of},
-    people,
+    persons,
     private::{Kind, Record, StoreError},
     reviews::open_payments,
 };
@@ -71,7 +71,7 @@ impl WaitingPayment {
     /// The client's legal name, or else what the log calls them. The caller notes the reading. Blocks.
     pub(super) fn client_name(&self, site: &Site) -> Result<Markup, StoreError> {
         let client = self.details.client;
-        let (known_as, _) = people(&site.store.private, client.into())?;
+        let (known_as, _) = persons(&site.store.private, client.into())?;
         let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
         let label =
             |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);

@@ -13,7 +13,7 @@ use crate::{
     custody::RESULT_VALIDITY_S,
     names::rules,
     payment::{Payment, changed_by, is_open, topic_of},
-    people,
+    persons,
     private::{Kind, Person, Record},
     reasons,
 };
@@ -191,7 +191,7 @@ impl Job for Screening {
         let subject = SubjectId::from(client);
         let queries_before = queries.clone();
         let (known_as, cleared_entries) =
-            self.store.run(move |store| people(&store.private, subject)).await?;
+            self.store.run(move |store| persons(&store.private, subject)).await?;
         let names = known_as.into_iter();
         queries.extend(names.map(|person| ScreeningQuery::Name {
             person,

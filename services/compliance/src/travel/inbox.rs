@@ -9,7 +9,7 @@ use super::{
     transfers::{human_response, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
-use crate::{names::rules, people, reasons};
+use crate::{names::rules, persons, reasons};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Address, ClientId, Digest, Network, SubjectId, governance::Role, screening::ScreeningSubject,
@@ -182,7 +182,7 @@ impl TravelRuleService {
         let Some(names_at) = names_at else { return Ok(false) };
         let names = self.names.clone();
         let comparison = self.store.run(move |store| {
-            let (known_as, _) = people(&store.private, client.into())?;
+            let (known_as, _) = persons(&store.private, client.into())?;
             let own = known_as.iter().flat_map(|person| &person.names);
             let own: Vec<_> = own.map(|name| Name::new(name)).collect();
             let is_own =

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     ComplianceStore,
     payment::{Payment, is_open},
-    people,
+    persons,
     private::{Person, Store, StoreError},
 };
 use rand::{Rng as _, rngs::OsRng};
@@ -89,7 +89,7 @@ impl PayeeRequest {
             _ => return refuse("use only one of `own`, `travel_address` and `contact`"),
         };
         let person = match person {
-            None if own => people(private_store, client.into())?.0.into_iter().next(),
+            None if own => persons(private_store, client.into())?.0.into_iter().next(),
             named => named,
         };
         match person.filter(|person| !person.names.is_empty()) {
@@ -258,7 +258,7 @@ impl ComplianceStore {
         let Some((_, Payee { person, holder: Holder::Contact(_), .. })) = payee(&messages) else {
             return Ok(None);
         };
-        let (payers, _) = people(&self.private, payment.client.into())?;
+        let (payers, _) = persons(&self.private, payment.client.into())?;
         let amount = payment.amount.with_decimals(decimals);
         Ok(Some(Question {
             mailbox,
@@ -301,7 +301,7 @@ fn open_questions(
             return None;
         }
         let names_of =
-            |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
+            |persons: Vec<Person>| persons.into_iter().flat_map(|person| person.names).collect();
         let institution = log.read(|state| {
             let counterparty = state.counterparties.by_tls_key(&tls_key, clock::now());
             counterparty.map(|counterparty| counterparty.name.clone())

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     payment::Payment,
-    people,
+    persons,
     private::{Disclosure, Kind, Person, Record},
     reasons,
 };
@@ -318,7 +318,7 @@ impl TravelRuleService {
         let ReachablePayee { record, travel_address, counterparty, .. } = &payee;
         let client = payment.client;
         let (known_as, _) =
-            self.store.run(move |store| people(&store.private, client.into())).await?;
+            self.store.run(move |store| persons(&store.private, client.into())).await?;
         let incomplete = |cause: Reason| {
             let reason = reasons::travel_data_incomplete(cause);
             Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance)))

@@ -25,7 +25,7 @@ use strongroom_commands::worker::Worker;
 use strongroom_compliance::{
     Intake, NameIndex, NameWatch,
     access_log::AccessLogEntry,
-    people,
+    persons,
     private::{Kind, Person, Record},
     travel::Holder,
 };
@@ -224,7 +224,7 @@ async fn a_new_client_is_stored_once_and_admitted() {
     let (_, second) = intake.post(NEW_CLIENT, "person", &ada).await;
     assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
-    assert_eq!(people(&intake.vasp.private, NEW_CLIENT.into()).unwrap().0.len(), 1);
+    assert_eq!(persons(&intake.vasp.private, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let service_account = service_account_id(ACCOUNTING);
     let noted = AccessLogEntry::Stored {
         service_account,
@@ -288,7 +288,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     drop(ledger);
     intake.vasp.catch_up().await;
     assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "subject-invalid");
-    assert!(people(&intake.vasp.private, CLIENT.into()).unwrap().0.is_empty());
+    assert!(persons(&intake.vasp.private, CLIENT.into()).unwrap().0.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -51,9 +51,9 @@ def url_of(address):
 
 def names(identities, side):
     """The names in either form of IVMS 101: legal names first."""
-    people = identities[side].get(f"{side}Person") or identities[side][f"{side}Persons"]
+    persons = identities[side].get(f"{side}Person") or identities[side][f"{side}Persons"]
     found = []
-    for person in people:
+    for person in persons:
         person = person.get("naturalPerson") or person["legalPerson"]
         for name in person["name"]["nameIdentifier"]:
             parts = [name.get("primaryIdentifier") or name["legalPersonName"], name.get("secondaryIdentifier")]
@@ -68,8 +68,8 @@ class Door(BaseHTTPRequestHandler):
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["content-length"])))
         is_inquiry = "IVMS101" in body
-        people = {side: names(body["IVMS101"], side) for side in ("originator", "beneficiary")} if is_inquiry else {}
-        tell(path=self.path, api=self.headers["api-version"], body=body, **people)
+        persons = {side: names(body["IVMS101"], side) for side in ("originator", "beneficiary")} if is_inquiry else {}
+        tell(path=self.path, api=self.headers["api-version"], body=body, **persons)
         response = json.dumps({"version": VERSION}).encode() if is_inquiry else b""
         self.send_response(200 if is_inquiry else 204)
         self.send_header("api-version", VERSION)

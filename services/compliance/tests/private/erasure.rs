@@ -36,7 +36,7 @@ fn erased_data_is_in_no_file_or_readable_backup() {
     fs::create_dir(&live).unwrap();
     let store = open(&live, &token, Vec::new());
     let commitment = add(&store, 1, Purpose::Identity, CANARY);
-    add(&store, 2, Purpose::Identity, "Somebody Else");
+    add(&store, 2, Purpose::Identity, "John Roe");
     back_up(&live, &backup);
     assert_eq!(names(&open(&backup, &token, Vec::new()), 1, Purpose::Identity), [CANARY]);
     store.erase(subject(1), Purpose::Identity, day(1)).unwrap();
@@ -52,7 +52,7 @@ fn erased_data_is_in_no_file_or_readable_backup() {
     let old = open(&backup, &token, Vec::new());
     let refused = old.records(subject(1), Purpose::Identity);
     assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
-    assert_eq!(names(&store, 2, Purpose::Identity), ["Somebody Else"]);
+    assert_eq!(names(&store, 2, Purpose::Identity), ["John Roe"]);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn old_wrapping_keys_are_destroyed_within_thirty_days() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());
-    add(&store, 1, Purpose::Identity, "Somebody");
+    add(&store, 1, Purpose::Identity, "Jane Doe");
     let mut oldest_backup = Date::from_timestamp(Timestamp::EPOCH);
     for today in 0..=60 {
         renew(&store, day(today)).unwrap();
@@ -119,7 +119,7 @@ fn old_wrapping_keys_are_destroyed_within_thirty_days() {
             "{oldest} is left on day {today}"
         );
     }
-    assert_eq!(names(&store, 1, Purpose::Identity), ["Somebody"]);
+    assert_eq!(names(&store, 1, Purpose::Identity), ["Jane Doe"]);
     // One for each of the last weeks.
     assert!((4..=6).contains(&token.names().len()), "{:?}", token.names());
 }
@@ -211,8 +211,8 @@ fn the_database_does_not_show_whether_there_is_a_case() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());
-    add(&store, 1, Purpose::Identity, "Somebody");
-    add(&store, 2, Purpose::Case, "Somebody");
+    add(&store, 1, Purpose::Identity, "Jane Doe");
+    add(&store, 2, Purpose::Case, "Jane Doe");
     let mut tables = crate::tables(home.path());
     let keys = tables.list("key", "", 10).unwrap();
     assert!(keys.len() == 2 && keys[0].1.len() == keys[1].1.len());

@@ -99,10 +99,10 @@ fn data_can_be_read_while_the_token_is_away() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());
-    add(&store, 1, Purpose::Identity, "Somebody");
+    add(&store, 1, Purpose::Identity, "Jane Doe");
     token.unplug(true);
     assert!(matches!(renew(&store, day(8)), Err(StoreError::Unavailable(_))));
-    assert_eq!(names(&store, 1, Purpose::Identity), ["Somebody"]);
+    assert_eq!(names(&store, 1, Purpose::Identity), ["Jane Doe"]);
     // After a restart, the token is needed first.
     drop(store);
     let store = open(home.path(), &token, Vec::new());
@@ -110,7 +110,7 @@ fn data_can_be_read_while_the_token_is_away() {
     assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
     token.unplug(false);
     renew(&store, day(8)).unwrap();
-    assert_eq!(names(&store, 1, Purpose::Identity), ["Somebody"]);
+    assert_eq!(names(&store, 1, Purpose::Identity), ["Jane Doe"]);
 }
 
 #[test]

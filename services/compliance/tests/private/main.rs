@@ -139,8 +139,8 @@ fn add(store: &Store, n: u128, purpose: Purpose, name: &str) -> Digest {
 
 fn names(store: &Store, n: u128, purpose: Purpose) -> Vec<String> {
     let records = store.records(subject(n), purpose).unwrap();
-    let people = records.iter().filter(|(_, record)| record.head.kind == Kind::Person);
-    people.flat_map(|(_, record)| record.read::<Person>().unwrap().names).collect()
+    let persons = records.iter().filter(|(_, record)| record.head.kind == Kind::Person);
+    persons.flat_map(|(_, record)| record.read::<Person>().unwrap().names).collect()
 }
 
 /// Copies the database with its log, as a backup program does.

@@ -31,7 +31,7 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
     let token = Token::default();
     let state = state();
     let store = open(home.path(), &token, Vec::new());
-    let record = add(&store, 1, Purpose::Identity, "Somebody");
+    let record = add(&store, 1, Purpose::Identity, "Jane Doe");
     let to = "the auditor".to_owned();
     let reason = "the yearly audit".to_owned();
     let disclose =

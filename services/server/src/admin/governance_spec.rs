@@ -331,7 +331,7 @@ mod tests {
 
     #[test]
     fn unreachable_quorums_are_refused() {
-        let strangers = QUORUMS.replace("treasury", "nobody");
+        let strangers = QUORUMS.replace("treasury", "unknown");
         let refusal = |quorums: &str| {
             draft(&specification(quorums)).err().unwrap().downcast::<Refusal>().unwrap()
         };

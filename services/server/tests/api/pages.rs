@@ -141,7 +141,7 @@ fn paths(transfer: &Value) -> Vec<String> {
         "q=withdrawal".to_owned(),
         "q=WAL-471".to_owned(),
         "q=00000471".to_owned(),
-        "q=nobody".to_owned(),
+        "q=unknown".to_owned(),
         format!("q={}", text("wallet")),
     ];
     let mut paths: Vec<_> =
@@ -154,7 +154,7 @@ fn paths(transfer: &Value) -> Vec<String> {
     paths.push("/wallets/new".to_owned());
     paths.push(format!("/withdrawals/new?client={}", text("client")));
     paths.extend(["/security", "/security/log", "/security/log?stream=freezes"].map(str::to_owned));
-    paths.extend(["/policy", "/destinations", "/destinations?q=nobody"].map(str::to_owned));
+    paths.extend(["/policy", "/destinations", "/destinations?q=unknown"].map(str::to_owned));
     paths.push(format!("/withdrawals/{}", text("transaction")));
     paths.push(format!("/clients/{}", text("client")));
     paths.push(format!("/clients/{}/statement", text("client")));

@@ -30,7 +30,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
         addresses_are_copied_bare(&browser);
         browser.goto(&strongroom.server.page("/sign-in"));
         browser.tab_to("#name");
-        browser.type_text("nobody");
+        browser.type_text("unknown");
         browser.press(Key::Enter);
         browser.await_text("#result.bad", "The passkey was not used");
         browser.goto(&strongroom.server.page("/enroll"));

@@ -137,7 +137,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let refill = text(&proposals["items"][0], "proposal");
     desk.approve(&refill);
     let decide = |host: &SignerHost, amount: &str| match &*host.name {
-        "zurich" => "no nobody called us".to_owned(),
+        "zurich" => "no unannounced session".to_owned(),
         "oslo" => sign(host, amount),
         _ => String::new(),
     };
@@ -148,7 +148,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     }
     let read = signers.run_offline_session(&decide);
     let offline_sessions = desk.initiator().get("/offline-sessions").ok();
-    assert!(offline_sessions.to_string().contains("nobody called us"), "{offline_sessions}");
+    assert!(offline_sessions.to_string().contains("unannounced session"), "{offline_sessions}");
     let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
     multisig::psbt(&strongroom, &["export", &refill, out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };

@@ -45,11 +45,11 @@ fn no_key_is_made_without_a_quorum() {
     cluster.pays(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
     let response = cluster.reader(HSM).begin(token);
-    assert_response("key-token-key-that-nobody-approved", &response);
+    assert_response("key-unapproved-hsm-key", &response);
     cluster.pays(&wallet);
     for (_, protocol) in PROTOCOLS {
         let key = cluster.request_key(protocol, &PARTICIPANTS, false);
-        assert_response("key-ceremony-that-nobody-approved", &cluster.starts(0, key));
+        assert_response("key-unapproved-ceremony", &cluster.starts(0, key));
         cluster.pays(&wallet);
         let others = cluster.request_key(protocol, &PARTICIPANTS[..2], true);
         assert_response("key-ceremony-of-other-signers", &cluster.starts(2, others));

@@ -380,7 +380,7 @@ fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
     let (mut cluster, wallet) = supervised(clock());
     let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
     let response = cluster.reader(0).commit(cleared, 1);
-    assert_response("compliance-clears-what-nobody-approved", &response);
+    assert_response("compliance-clears-unapproved-transfer", &response);
     let lies = forged_screenings().into_iter().chain(usurped_compliance());
     tell_in(cluster, &wallet, lies.collect());
 }

@@ -164,7 +164,7 @@ fn on_p2tr() -> Vec<(&'static str, Bent)> {
                 psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::None));
             })
         }),
-        ("cosigners-internal-key-of-somebody", |s, i, utxo| {
+        ("cosigners-spendable-internal-key", |s, i, utxo| {
             bent(s, i, utxo, |psbt| {
                 let key = bitcoin::XOnlyPublicKey::from_slice(&point()[1..]);
                 psbt.inputs[0].tap_internal_key = Some(key.unwrap());

@@ -100,10 +100,10 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             wallet.ask(ledger);
             written(ledger, before)
         }),
-        ("chain-command-that-nobody-knows", |ledger, _| {
+        ("chain-unknown-command", |ledger, _| {
             payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
         }),
-        ("chain-event-that-nobody-knows", |ledger, _| {
+        ("chain-unknown-event", |ledger, _| {
             payload(ledger, r#"["open-reserves",["governance","governance.trust-me",{}]]"#)
         }),
         ("chain-event-spelled-otherwise", |ledger, wallet| {
@@ -112,7 +112,7 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             let event = format!(r#"["account-{account}","account.hold-voided",{fields}]"#);
             payload(ledger, format!(r#"["open-reserves",{event}]"#))
         }),
-        ("chain-stream-that-nobody-knows", |ledger, _| {
+        ("chain-unknown-stream", |ledger, _| {
             payload(ledger, r#"["open-reserves",["trust","account.hold-voided",{}]]"#)
         }),
     ]
@@ -206,7 +206,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
             f.run_and_add(approval, Stream::Proposal(request.proposal), event);
             written(f, before)
         }),
-        ("vote-transfer-approved-by-nobody", |f, c| {
+        ("vote-transfer-without-votes", |f, c| {
             let (before, (request, command)) = (f.head(), c.request(f));
             let event = TransferEvent::from(transfer::Approved {});
             f.run_and_add(command, Stream::Transfer(request.intent.transfer), event);

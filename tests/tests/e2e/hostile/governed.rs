@@ -246,7 +246,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let policy = next(f);
             tightened(f, policy, INITIATOR)
         }),
-        ("rule-rights-that-nobody-gave", |f, _| {
+        ("rule-rights-without-quorum", |f, _| {
             let before = f.head();
             let (roles, groups) = ([Role::Approver].into(), [label("board")].into());
             let subject =

@@ -217,7 +217,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             f.force(command, events);
             written(f, before)
         }),
-        ("power-attempt-that-nobody-approved", |f, c| {
+        ("power-unapproved-attempt", |f, c| {
             let before = f.head();
             let (utxo, request) = (c.fund(f), c.ask(f));
             force_attempt(f, c, &request, &utxo);
@@ -285,7 +285,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             force_failure(f, &request, Vec::new());
             written(f, before)
         }),
-        ("power-failure-sworn-to-by-nobody-real", |f, c| {
+        ("power-failure-with-forged-abstentions", |f, c| {
             let (before, request) = (f.head(), c.honest(f));
             let signature = Bytes(vec![7; 64]);
             let participants = c.signers.iter().copied();

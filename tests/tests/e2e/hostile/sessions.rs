@@ -233,7 +233,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
     let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
-    assert_response("sign-swearing-off-what-nobody-asked-for", &response);
+    assert_response("sign-abstention-from-unknown-transfer", &response);
     cluster.pays(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];

@@ -99,11 +99,11 @@ fn replacements() -> Vec<(&'static str, Bent)> {
 
 fn cpfp_children() -> Vec<(&'static str, Bent)> {
     vec![
-        ("child-that-pays-somebody", |c, request, utxo| {
+        ("child-that-pays-third-party", |c, request, utxo| {
             let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
             (altered(&cpfp, |psbt| add_output(psbt, strange_script(), 1_000)), FEE)
         }),
-        ("child-that-pays-somebody-alone", |c, request, utxo| {
+        ("child-that-pays-third-party-alone", |c, request, utxo| {
             let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
             let bent = altered(&cpfp, |psbt| {
                 psbt.unsigned_tx.output[0].script_pubkey = strange_script();

@@ -77,7 +77,7 @@ async fn wrong_credentials_are_reported_without_the_password() {
     let file = directory.path().join("password");
     std::fs::write(&file, "CANARY-password").unwrap();
     let node = Core::litecoind();
-    let login = |file| Credentials::PasswordFile { user: "somebody".to_owned(), file };
+    let login = |file| Credentials::PasswordFile { user: "test-user".to_owned(), file };
     let endpoint = Endpoint::new(&node.url(), login(file)).unwrap().with_time_limit(LIMIT);
     let client = BitcoinNode::new(endpoint, node.network().chain()).unwrap();
     let error = client.tip().await.unwrap_err();

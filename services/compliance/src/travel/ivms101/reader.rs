@@ -121,13 +121,13 @@ pub(crate) fn envelope(body: &Value) -> Option<&Value> {
 pub(crate) fn read(message: &Value) -> Result<Identities, Ivms101Error> {
     let message = JsonField { value: message, path: "IVMS101".to_owned() };
     Ok(Identities {
-        originators: people(message.required("originator")?.required("originatorPerson")?)?,
-        beneficiaries: people(message.required("beneficiary")?.required("beneficiaryPerson")?)?,
+        originators: persons(message.required("originator")?.required("originatorPerson")?)?,
+        beneficiaries: persons(message.required("beneficiary")?.required("beneficiaryPerson")?)?,
     })
 }
 
-fn people(list: JsonField<'_>) -> Result<Vec<Person>, Ivms101Error> {
-    let mut people = Vec::new();
+fn persons(list: JsonField<'_>) -> Result<Vec<Person>, Ivms101Error> {
+    let mut persons = Vec::new();
     for party in list.items() {
         let natural = party.optional(&["naturalPerson"])?;
         let legal = party.optional(&["legalPerson"])?;
@@ -137,10 +137,10 @@ fn people(list: JsonField<'_>) -> Result<Vec<Person>, Ivms101Error> {
         party.deny_unknown(&PARTY_FIELDS)?;
         // The standard allows only one of them. If there are both, both are screened.
         for (field, is_company) in [(natural, false), (legal, true)] {
-            people.extend(field.map(|field| person(&field, is_company)).transpose()?);
+            persons.extend(field.map(|field| person(&field, is_company)).transpose()?);
         }
     }
-    Ok(people)
+    Ok(persons)
 }
 
 fn person(person: &JsonField<'_>, is_company: bool) -> Result<Person, Ivms101Error> {
@@ -229,14 +229,14 @@ mod tests {
             }),
         ] {
             let names = vec!["Post, Johnny".to_owned()];
-            let people = vec![Person { names, born: Some(1992), ..Person::default() }];
-            let expected = Identities { originators: people.clone(), beneficiaries: people };
+            let persons = vec![Person { names, born: Some(1992), ..Person::default() }];
+            let expected = Identities { originators: persons.clone(), beneficiaries: persons };
             assert_eq!(read(&message), Ok(expected), "{message}");
         }
     }
 
     fn originators(party: &Value) -> Result<Vec<Person>, Ivms101Error> {
-        people(JsonField { value: party, path: "party".to_owned() })
+        persons(JsonField { value: party, path: "party".to_owned() })
     }
 
     #[test]
@@ -245,9 +245,9 @@ mod tests {
             "naturalPerson": { "name": { "nameIdentifier": [{ "primaryIdentifier": "Post" }] } },
             "legalPerson": { "name": { "nameIdentifier": [{ "legalPersonName": "Acme" }] } },
         });
-        let people = originators(&party).unwrap();
-        let people = people.iter().map(|person| (person.names[0].as_str(), person.is_company));
-        assert_eq!(people.collect::<Vec<_>>(), [("Post", false), ("Acme", true)]);
+        let persons = originators(&party).unwrap();
+        let persons = persons.iter().map(|person| (person.names[0].as_str(), person.is_company));
+        assert_eq!(persons.collect::<Vec<_>>(), [("Post", false), ("Acme", true)]);
     }
 
     #[test]

@@ -107,8 +107,8 @@ async fn an_unknown_name_gets_the_same_responses_as_a_known_one() {
         begun["passkey"]["publicKey"].clone()
     };
     let real = passkey_options("ada").await;
-    let decoy = passkey_options("nobody").await;
-    let again = passkey_options("nobody").await;
+    let decoy = passkey_options("unknown").await;
+    let again = passkey_options("unknown").await;
     let shape = |options: &Value| -> Vec<(String, Value)> {
         let fields = options.as_object().unwrap().iter();
         fields
@@ -130,7 +130,7 @@ async fn an_unknown_name_gets_the_same_responses_as_a_known_one() {
     let mut counts = BTreeSet::new();
     let mut lengths = BTreeSet::new();
     for number in 0..60 {
-        let decoy = passkey_options(&format!("nobody-{number}")).await;
+        let decoy = passkey_options(&format!("unknown-{number}")).await;
         let allowed = decoy["allowCredentials"].as_array().unwrap();
         counts.insert(allowed.len());
         lengths.extend(allowed.iter().map(|passkey| passkey["id"].as_str().unwrap().len()));
@@ -138,7 +138,7 @@ async fn an_unknown_name_gets_the_same_responses_as_a_known_one() {
     assert!(counts.len() > 1 && lengths.len() > 1, "{counts:?} {lengths:?}");
     // All wrong attempts get the same response.
     let known_name = ada.by_recovery_code("ada", "0000-0000-0000-0000").await;
-    let unknown = ada.by_recovery_code("nobody", "0000-0000-0000-0000").await;
+    let unknown = ada.by_recovery_code("unknown", "0000-0000-0000-0000").await;
     assert_eq!((known_name.status, &known_name.body), (unknown.status, &unknown.body));
     server.stop().await;
 }

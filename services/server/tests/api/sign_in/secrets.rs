@@ -82,7 +82,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
         canaries.extend([cookie.split_once('.').unwrap().1.to_owned(), browser.csrf.clone()]);
     };
     note(&ada);
-    let guess = "not the code of anybody";
+    let guess = "not the code of any user";
     ada.by_recovery_code(name, guess).await.is_problem(401, "sign-in-refused");
     let code = welcome["recovery_codes"][0].as_str().unwrap();
     let reply = ada.by_recovery_code(name, code).await;

@@ -69,8 +69,8 @@ pub(super) const GROUPS: &[Group] = &[
         "replacement-that-returns-everything" => Refused(SignerIntentMismatch), "a replacement that returns everything";
     },
     group! { "child", "What is called a child that raises the fee and is none":
-        "child-that-pays-somebody" => Refused(SignerIntentMismatch), "a CPFP child that also pays a third party";
-        "child-that-pays-somebody-alone" => Refused(SignerIntentMismatch), "a CPFP child that pays only a third party";
+        "child-that-pays-third-party" => Refused(SignerIntentMismatch), "a CPFP child that also pays a third party";
+        "child-that-pays-third-party-alone" => Refused(SignerIntentMismatch), "a CPFP child that pays only a third party";
         "child-to-clients-deposit-address" => Refused(SignerIntentMismatch), "a child to a client's deposit address";
         "child-of-another-transaction" => Refused(SignerIntentMismatch), "a child of another transaction";
         "child-that-costs-too-much-with-its-parent" => Refused(SignerIntentMismatch), "a child that costs too much with its parent";
@@ -118,7 +118,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-signatures-that-cover-one-output" => Refused(SignerIntentMismatch), "signatures that cover one output";
         "cosigners-another-witness-script" => Refused(SignerIntentMismatch), "another witness script";
         "cosigners-signatures-that-cover-no-output" => Refused(SignerIntentMismatch), "signatures that cover no output";
-        "cosigners-internal-key-of-somebody" => Refused(SignerIntentMismatch), "an internal key whose private key is known";
+        "cosigners-spendable-internal-key" => Refused(SignerIntentMismatch), "an internal key whose private key is known";
         "cosigners-another-leaf" => Refused(SignerIntentMismatch), "another leaf";
         "cosigners-first-round-of-shares" => Refused(SignerProtocol), "the first round of an MPC key asked for";
         "cosigners-session-of-shares" => Refused(SignerProtocol), "a session of an MPC key asked for";

@@ -9,8 +9,8 @@ use super::{Case, Group, group};
 pub(super) const GROUPS: &[Group] = &[
     group! { "key", "Unapproved ceremonies, and DKG messages that don't belong to a ceremony":
         "key-that-log-does-not-know" => Refused(SignerLogBehind), "a key that the log does not know";
-        "key-ceremony-that-nobody-approved" => Refused(SignerKey), "a ceremony that no quorum approved";
-        "key-token-key-that-nobody-approved" => Refused(SignerKey), "an HSM key that no quorum approved";
+        "key-unapproved-ceremony" => Refused(SignerKey), "a ceremony that no quorum approved";
+        "key-unapproved-hsm-key" => Refused(SignerKey), "an HSM key that no quorum approved";
         "key-ceremony-of-other-signers" => Refused(SignerNotInSet), "a ceremony of other signers";
         "key-ceremony-that-is-over" => Refused(SignerKey), "a ceremony that is over";
         "key-round-one-that-is-not-its-own" => Corrupt, "round two after a round one of its own that it made for another key";
@@ -59,7 +59,7 @@ pub(super) const GROUPS: &[Group] = &[
         "sign-sworn-off-after-it-was-recorded" => Refused(SignerAttemptConflict), "sworn off after it was recorded";
         "sign-recorded-after-it-was-sworn-off" => Refused(SignerAttemptConflict), "recorded after it was sworn off";
         "sign-failure-without-the-word-of-one-who-signed" => Stops(TransferAbstentions), "a failure with the words of two participants, but not of one who may have signed";
-        "sign-swearing-off-what-nobody-asked-for" => Refused(SignerLogBehind), "an abstention from a transfer that was never requested";
+        "sign-abstention-from-unknown-transfer" => Refused(SignerLogBehind), "an abstention from a transfer that was never requested";
         "sign-share-asked-to-sign-alone" => Refused(SignerProtocol), "a share asked to sign alone";
         "sign-token-asked-for-round-one" => Refused(SignerProtocol), "a token asked for round one";
         "sign-participant-that-is-not-of-attempt" => Refused(SignerNotInSet), "a participant that is not of the attempt";

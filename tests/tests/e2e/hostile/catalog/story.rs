@@ -18,10 +18,10 @@ pub(super) const GROUPS: &[Group] = &[
         "chain-payload-that-is-not-entrys" => Refused(SignerLogFork), "a payload that is not the entry's";
         "chain-time-that-runs-backwards" => Refused(SignerLogFork), "time that runs backwards";
         "chain-time-that-has-not-come" => Refused(SignerClock), "time that has not come";
-        "chain-command-that-nobody-knows" => Refused(SignerVersion), "an unknown command";
-        "chain-event-that-nobody-knows" => Refused(SignerVersion), "an unknown event";
+        "chain-unknown-command" => Refused(SignerVersion), "an unknown command";
+        "chain-unknown-event" => Refused(SignerVersion), "an unknown event";
         "chain-event-spelled-otherwise" => Refused(SignerLogFork), "an event spelled otherwise";
-        "chain-stream-that-nobody-knows" => Refused(SignerVersion), "an unknown stream";
+        "chain-unknown-stream" => Refused(SignerVersion), "an unknown stream";
     },
     group! { "life", "A request for a transfer at the wrong time of its life":
         "life-never-asked-for" => Refused(SignerLogBehind), "never asked for";

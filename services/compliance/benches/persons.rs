@@ -1,7 +1,7 @@
 //! Measures what the compliance server does with a million data subjects: it compares their names with what is new in a
 //! sanctions list, and encrypts their keys again each week. No time is asserted.
 //!
-//! `cargo bench -p strongroom-compliance --bench people`. `BENCH_DIR` is the directory for the database, and
+//! `cargo bench -p strongroom-compliance --bench persons`. `BENCH_DIR` is the directory for the database, and
 //! `BENCH_PARTS=100` means a hundredth of the data subjects.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
@@ -22,7 +22,7 @@ use strongroom_secrets::{Secret, WrappingPassphrase};
 use strongroom_store::LogLocation;
 use uuid::Uuid;
 
-const PEOPLE: u128 = 1_000_000;
+const PERSONS: u128 = 1_000_000;
 const FIRSTS: &str = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
 /// One more, so that there are many pairs.
 const LASTS: &str =
@@ -85,7 +85,7 @@ fn main() {
     let parts: u128 = std::env::var("BENCH_PARTS").map_or(1, |parts| parts.parse().unwrap());
     let directory = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
     let directory = tempfile::tempdir_in(directory).unwrap();
-    let count = PEOPLE / parts;
+    let count = PERSONS / parts;
     let now: Timestamp = SystemTime::now().into();
     let tables = open_tables(&LogLocation::Sqlite(directory.path().join("private.db"))).unwrap();
     let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));

@@ -696,7 +696,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_filters_the_one_with_the_fewest_rows_is_looked_up() {
+    fn the_most_selective_filter_is_looked_up() {
         let db = schema::temporary().unwrap();
         let id = |number: u32| format!("00000000-0000-4000-8000-{number:012}");
         for number in 1..=9 {

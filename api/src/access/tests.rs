@@ -60,7 +60,7 @@ async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
 }
 
 #[tokio::test]
-async fn of_many_changes_at_once_none_is_lost() {
+async fn no_concurrent_change_is_lost() {
     let directory = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(directory.path()).await;
     let users = Users(state);

@@ -32,13 +32,14 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
         OperationRoutes {
             name,
             permission: *permission,
-            routes: routes.chain(of_projections(name)).collect(),
+            routes: routes.chain(projection_routes(name)).collect(),
         }
     });
     let rows = OPERATIONS.iter().map(|operation| {
         let pages = operation.pages.iter().map(|path| ("GET", (*path).to_owned()));
         let route = (operation.method, operation.path.to_owned());
-        let routes = iter::once(route).chain(pages).chain(of_projections(operation.name)).collect();
+        let routes =
+            iter::once(route).chain(pages).chain(projection_routes(operation.name)).collect();
         OperationRoutes { name: operation.name, permission: operation.permission, routes }
     });
     let proposals = application::proposal_kinds().map(|kind| OperationRoutes {
@@ -50,7 +51,7 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
 });
 
 /// The routes of the projections that an operation returns.
-fn of_projections(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
+fn projection_routes(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
     ENDPOINTS.iter().flat_map(move |endpoint| {
         let list = (endpoint.action == operation).then(|| ("GET", endpoint.path.to_owned()));
         let item = (endpoint.item == Some(operation)).then(|| ("GET", endpoint.item_path()));

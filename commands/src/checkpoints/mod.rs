@@ -11,17 +11,17 @@
 mod cache;
 mod health;
 mod history;
-mod kept;
 mod policy;
 mod port;
 mod publish;
 mod round;
+mod saved;
 
 pub use cache::{CheckpointCache, CheckpointWatch, NewestCheckpoints};
 pub use health::Health;
-pub use kept::{LogRollbackError, recall, recall_earlier};
 pub use policy::{CosignedCheckpoint, Policy};
 pub use port::{CheckpointSigner, CheckpointStore, CosignOutcome, Submission, Witness};
+pub use saved::{LogRollbackError, load_saved, load_saved_earlier};
 
 use self::{
     health::{SharedHealth, describe_missing},

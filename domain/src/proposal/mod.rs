@@ -219,12 +219,12 @@ impl Votes {
             && required.is_none_or(|quorums| quorums.satisfied_by(users))
     }
 
-    /// Refuses a vote that wouldn't count. `has_lapsed` means that the approver's previous vote no
-    /// longer counts, which allows another.
+    /// Refuses a vote that wouldn't count. `is_vote_stale` means that the approver's previous vote
+    /// no longer counts, which allows another.
     pub(crate) fn check_approver(
         &self,
         approver: UserId,
-        has_lapsed: bool,
+        is_vote_stale: bool,
         now: Timestamp,
     ) -> Result<(), Refusal> {
         if now >= self.opened.expires_at {
@@ -239,7 +239,7 @@ impl Votes {
         }
         let voted =
             self.approvals.contains_key(&approver) || self.rejections.contains_key(&approver);
-        if voted && !has_lapsed {
+        if voted && !is_vote_stale {
             return ErrorCode::AlreadyVoted.refuse(reasons::approver_already_voted(approver));
         }
         Ok(())

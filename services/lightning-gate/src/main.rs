@@ -62,7 +62,7 @@ const KEY_FILE: &str = "gate.key";
 fn main() -> ExitCode {
     harden(Memory::Secrets);
     tracing_subscriber::fmt().with_writer(|| LogOutput).with_ansi(false).init();
-    match carry_out(Arguments::parse().command) {
+    match execute(Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("{error}");
@@ -71,7 +71,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn carry_out(command: Command) -> Result<(), Failure> {
+fn execute(command: Command) -> Result<(), Failure> {
     let runtime = Runtime::new()?;
     match command {
         Command::Init { config } => runtime.block_on(init(&Config::read(&config)?)),

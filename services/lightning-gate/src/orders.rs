@@ -217,7 +217,7 @@ impl Gate {
         let result = if task.payee.as_ref() == Some(&self.node) {
             self.pay_ourselves(&task).await
         } else {
-            self.carry_out(&task, is_submitted).await
+            self.execute(&task, is_submitted).await
         };
         if let Err(error) = result {
             tracing::warn!(order = %task.id, %error, "an order has to wait");
@@ -231,7 +231,7 @@ impl Gate {
     /// lnd is asked first, because the order may have begun before a crash, and again after the order was given to it,
     /// because lnd reports errors for things that happen anyway. A crash leaves the order under way in the journal, and
     /// [`Self::resume`] comes back here.
-    async fn carry_out(&self, task: &Task, is_submitted: bool) -> Result<(), GateError> {
+    async fn execute(&self, task: &Task, is_submitted: bool) -> Result<(), GateError> {
         let mut state = self.state_in_lnd(task).await?;
         let is_payment = task.payee.is_some();
         let begins = match state {

@@ -11,7 +11,7 @@ use strongroom_commands::{
     Bus, PortError,
     checkpoints::{
         CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointStore, Checkpoints,
-        Witness, recall, recall_earlier,
+        Witness, load_saved, load_saved_earlier,
     },
     signers::Signers,
     worker::Worker,
@@ -65,11 +65,11 @@ pub(super) async fn load_checkpoint_cache(
             return Err(ServeError::Setting(reason));
         }
     };
-    let checkpoint_cache = CheckpointCache::new(recall(bus, &text).await?.map(Arc::new));
+    let checkpoint_cache = CheckpointCache::new(load_saved(bus, &text).await?.map(Arc::new));
     // If the earlier ones are missing or corrupt, signers that were away only wait longer.
     let earlier = fs::read(file.earlier()).unwrap_or_default();
     let earlier: Vec<String> = serde_json::from_slice(&earlier).unwrap_or_default();
-    Ok(checkpoint_cache.with_earlier(recall_earlier(bus, &earlier)))
+    Ok(checkpoint_cache.with_earlier(load_saved_earlier(bus, &earlier)))
 }
 
 pub(super) fn start(

@@ -260,7 +260,7 @@ fn restore(file: &File) -> Result<(), Failure> {
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     let screen = AlternateScreen::open()?;
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
-    let mnemonic = SecretText::new(read_answer()?.to_string());
+    let mnemonic = SecretText::new(read_input()?.to_string());
     drop(screen);
     let key = store_key(&file.data, &passphrase, &SeedPhrase::parse(&mnemonic)?)?;
     writeln!(stdout(), "fingerprint {}", key.fingerprint()?)?;
@@ -282,7 +282,7 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     }
     writeln!(out, "you are cosigner {}", key_index.saturating_add(1))?;
     writeln!(out, "Type `{}` to sign:", review.confirmation)?;
-    if read_answer()?.trim() != review.confirmation {
+    if read_input()?.trim() != review.confirmation {
         return Err(format!("nothing was signed: you didn't type `{}`", review.confirmation).into());
     }
     let mut parts = offered.unsigned.partials(&psbt).unwrap_or_default();
@@ -312,7 +312,7 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
         writeln!(out, "{:>3}  {cosigner}{suffix}", index.saturating_add(1))?;
     }
     writeln!(out, "Signing this message moves no funds. Type `prove` to sign it:")?;
-    if read_answer()?.trim() != "prove" {
+    if read_input()?.trim() != "prove" {
         return Err("nothing was signed: you didn't type `prove`".into());
     }
     let digest = proof_of_possession::digest(&proving.message);
@@ -325,7 +325,7 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
 }
 
 /// Reads a line from standard input, and fails at its end.
-fn read_answer() -> Result<Zeroizing<String>, Failure> {
+fn read_input() -> Result<Zeroizing<String>, Failure> {
     line()?.ok_or_else(|| "nothing was typed".into())
 }
 

@@ -1,11 +1,13 @@
-//! The server saves its newest cosigned checkpoint on disk. When it starts again, `recall` compares the
+//! The server saves its newest cosigned checkpoint on disk. When it starts again, `load_saved` compares the
 //! log with it, so that a restored older copy or another history isn't served. The server also saves
 //! some earlier checkpoints. They only prove how old entries are.
 
 use super::publisher::{PublisherParts, append, on_demand, witnessed_bus};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use strongroom_commands::checkpoints::{CheckpointCache, LogRollbackError, recall, recall_earlier};
+use strongroom_commands::checkpoints::{
+    CheckpointCache, LogRollbackError, load_saved, load_saved_earlier,
+};
 use strongroom_eventlog::{Note, NoteSignature};
 
 #[tokio::test]
@@ -42,20 +44,20 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     let shown = publisher.publish(end).await.unwrap();
     drop(publisher);
     let kept = parts.keeper.kept().unwrap();
-    let recalled = recall(&parts.bus, &kept).await.unwrap().unwrap();
+    let recalled = load_saved(&parts.bus, &kept).await.unwrap().unwrap();
     assert_eq!((recalled.head, &recalled.origin), (shown.head, &shown.origin));
 
     // An older copy of the log, which has one entry less.
     let older = witnessed_bus().await;
     assert_eq!(append(&older).await, start);
-    let error = recall(&older, &kept).await.unwrap_err();
+    let error = load_saved(&older, &kept).await.unwrap_err();
     let LogRollbackError::Older { end: ends, cosigned } = error else { panic!("{error}") };
     assert_eq!((ends, cosigned), (start, end));
     assert!(error.to_string().contains("strongroom-server log recover"), "{error}");
 
     // A copy from before a rollback, of any length. Witnesses know the log by another name since.
     let rolled_back = kept.replacen('\n', "/3\n", 1);
-    let error = recall(&parts.bus, &rolled_back).await.unwrap_err();
+    let error = load_saved(&parts.bus, &rolled_back).await.unwrap_err();
     assert!(
         matches!(error, LogRollbackError::BeforeRollback { rollbacks: 0, cosigned: 3 }),
         "{error}"
@@ -63,7 +65,7 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
 
     // A log of the same length, with other entries.
     append(&older).await;
-    let error = recall(&older, &kept).await.unwrap_err();
+    let error = load_saved(&older, &kept).await.unwrap_err();
     assert!(matches!(error, LogRollbackError::Other(size) if size == end), "{error}");
 }
 
@@ -77,7 +79,7 @@ async fn an_altered_saved_checkpoint_is_refused() {
     let other = parts.checkpoint_cache.size() + 1;
     let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
     for bad in [larger, String::new(), "text\n".to_owned()] {
-        let error = recall(&parts.bus, &bad).await.unwrap_err();
+        let error = load_saved(&parts.bus, &bad).await.unwrap_err();
         assert!(matches!(error, LogRollbackError::Corrupt(_)), "{bad}: {error}");
     }
 }
@@ -93,8 +95,8 @@ async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
     // Both signatures of the log, and only one cosignature.
     let fewer = note.signatures().iter().take(3).map(NoteSignature::to_string);
     let short = format!("{}\n{}", note.text(), fewer.collect::<String>());
-    assert_eq!(recall(&parts.bus, &short).await.unwrap(), None);
-    let error = recall(&witnessed_bus().await, &short).await.unwrap_err();
+    assert_eq!(load_saved(&parts.bus, &short).await.unwrap(), None);
+    let error = load_saved(&witnessed_bus().await, &short).await.unwrap_err();
     assert!(matches!(error, LogRollbackError::Other(_)), "{error}");
 }
 
@@ -109,11 +111,11 @@ async fn a_restarted_server_can_still_prove_how_old_entries_are() {
     }
     drop(publisher);
     let saved = parts.keeper.earlier.lock().unwrap().clone();
-    let earlier = recall_earlier(&parts.bus, &saved);
+    let earlier = load_saved_earlier(&parts.bus, &saved);
     assert_eq!(earlier.len(), 1);
     let at = earlier[0].cosigners[0].at;
     assert_eq!(earlier[0].since, UNIX_EPOCH + Duration::from_secs(at));
-    assert!(recall_earlier(&witnessed_bus().await, &["text".to_owned()]).is_empty());
+    assert!(load_saved_earlier(&witnessed_bus().await, &["text".to_owned()]).is_empty());
 }
 
 #[tokio::test]
@@ -122,7 +124,7 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
     drop(publisher);
-    let kept = recall(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
+    let kept = load_saved(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
     parts.checkpoint_cache = CheckpointCache::new(kept.map(Arc::new));
     let publisher = parts.publish(on_demand());
     let signed = parts.keys.signature_count();

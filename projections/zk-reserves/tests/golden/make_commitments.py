@@ -37,8 +37,8 @@ def opening(amount, key, owner):
 joined = lambda halves: halves[0][1] + (halves[1][1] << 64)
 shown = lambda halves: [commit(*half).hex() for half in halves]
 
-with tempfile.TemporaryDirectory() as folder:
-    os.chdir(folder)
+with tempfile.TemporaryDirectory() as directory:
+    os.chdir(directory)
     of = runpy.run_path(os.path.join(HERE, "../../../../eventlog/format/tests/golden/make_reserves.py"))
 assets = []
 for (asset, (decimals, owed)), root in zip(of["CLAIMS"].items(), of["assets"]):

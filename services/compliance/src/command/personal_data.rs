@@ -60,7 +60,7 @@ pub(super) enum DataCommand {
     /// Sign an order to keep data for longer, or to disclose records. Prints what you sign.
     Sign(Sign),
     /// Carry out an order that the quorum for compliance has signed.
-    CarryOut(CarryOut),
+    Execute(Execute),
     /// Read everything in a backup that was restored elsewhere. Then older backups can become unreadable.
     CheckBackup {
         /// The restored database: a file, or postgres://user@host/database.
@@ -101,7 +101,7 @@ pub(super) struct Sign {
 }
 
 #[derive(Args)]
-pub(super) struct CarryOut {
+pub(super) struct Execute {
     /// The order.
     order: PathBuf,
     /// The signature files.
@@ -140,7 +140,7 @@ impl DataCommand {
                 say.text("the server erases it within a minute\n")
             }
             Self::Sign(sign) => sign.run(say),
-            Self::CarryOut(carry_out) => carry_out.run(&config()?, say),
+            Self::Execute(execute) => execute.run(&config()?, say),
             Self::CheckBackup { backup } => check(&config()?, backup, say),
         }
     }
@@ -228,7 +228,7 @@ impl Sign {
     }
 }
 
-impl CarryOut {
+impl Execute {
     fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         let order: OfficerDirective = read_json(&self.order)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
@@ -236,8 +236,7 @@ impl CarryOut {
         let log_copy = config.log_copy()?;
         let private_store = config.store(Some(&log_copy))?.private;
         let now = clock::now();
-        log_copy
-            .read(|state| order.carry_out(&private_store, state, &signatures, &self.out, now))?;
+        log_copy.read(|state| order.execute(&private_store, state, &signatures, &self.out, now))?;
         say.text("done\n")
     }
 }

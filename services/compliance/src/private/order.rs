@@ -93,7 +93,7 @@ impl OfficerDirective {
     }
 
     /// Does what the officers have signed. Records that they give away are written to `out`.
-    pub fn carry_out(
+    pub fn execute(
         &self,
         store: &Store,
         state: &State,

@@ -49,7 +49,7 @@ async fn a_suspicion_is_indistinguishable_from_the_sample() {
         suspicious.clear(transfer.clone(), check, record).await;
     }
     suspicious.work().await;
-    suspicious.carry_out().await;
+    suspicious.execute().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

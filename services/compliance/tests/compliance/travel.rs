@@ -73,7 +73,7 @@ async fn agree_and_pay(loses_calls: bool) -> [VaspServers; 2] {
     for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
         assert_eq!(sender.verdict(&transfer, &check), Some(ScreeningVerdict::Clear), "{check}");
     }
-    let transaction = sender.carry_out().await;
+    let transaction = sender.execute().await;
     sender.work().await;
     let from = sender.ledger.lock().await.deposit_address(ETH);
     let deposit = payee.receive(&transaction, HALF, &from).await;
@@ -171,7 +171,7 @@ async fn only_the_institution_of_the_payee_learns_the_transaction() {
     approve(&mut another);
     approve(&mut peer);
     vasp.work().await;
-    let transaction = vasp.carry_out().await;
+    let transaction = vasp.execute().await;
     vasp.work().await;
     // While it waits for this response, it notes all requests that it has got.
     approve(&mut another);
@@ -329,7 +329,7 @@ async fn an_institution_gets_messages_at_its_own_host_only() {
         json!({ "approved": { "address": address, "callback": "http://127.0.0.1:9/internal" } });
     peer.send(inquiry["body"]["callback"].as_str().unwrap(), &say);
     vasp.work().await;
-    vasp.carry_out().await;
+    vasp.execute().await;
     let reason = vasp.fails(Task::Tell(transfer(1))).await;
     assert_eq!(reason.code(), "callback_host_mismatch");
 }
@@ -420,7 +420,7 @@ async fn a_signature_proves_one_address_of_one_client() {
     vasp.work().await;
     assert_eq!(vasp.verdict(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Clear));
     assert_eq!(vasp.verdict(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
-    vasp.carry_out().await;
+    vasp.execute().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -526,7 +526,7 @@ impl VaspServers {
     }
 
     /// What the custody server does once transfer 1 is cleared, up to its transaction's confirmation. Returns that.
-    pub(crate) async fn carry_out(&self) -> String {
+    pub(crate) async fn execute(&self) -> String {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         ledger.run(Command::ClearTransfer { transfer: transfer(1) });

@@ -40,8 +40,8 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
     let much_later = day(900);
     let hold = OfficerDirective::Hold { subject: subject(1), law, until: much_later };
     let out = home.path().join("out");
-    let carry_out = |order: &OfficerDirective, signatures: &[DirectiveSignature]| {
-        order.carry_out(&store, &state, signatures, &out, day(1))
+    let execute = |order: &OfficerDirective, signatures: &[DirectiveSignature]| {
+        order.execute(&store, &state, signatures, &out, day(1))
     };
     for (order, other) in [(&disclose, &hold), (&hold, &disclose)] {
         let [first, second, _] = OFFICERS.map(|user| signed(order, user));
@@ -52,10 +52,10 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
             vec![first.clone(), first.clone()],
             vec![first.clone(), of_another],
         ] {
-            let refused = carry_out(order, &few);
+            let refused = execute(order, &few);
             assert!(matches!(refused, Err(StoreError::Refused(_))), "{refused:?}");
         }
-        carry_out(order, &[first, second]).unwrap();
+        execute(order, &[first, second]).unwrap();
     }
     assert!(out.join(record.to_string()).exists());
     let records = store.records(subject(1), Purpose::Identity).unwrap();

@@ -87,7 +87,7 @@ impl Mirror {
 }
 
 #[test]
-fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
+fn a_result_for_an_earlier_entry_is_the_one_given_then() {
     let now = Mirror::new();
     for size in [now.pairs.len() / 3, now.pairs.len() * 2 / 3] {
         let (exit_code, output) = now.reads(&now.pairs, &[]);
@@ -106,7 +106,7 @@ fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
 }
 
 #[test]
-fn an_answer_names_the_log_that_it_is_computed_from() {
+fn a_result_names_the_log_that_it_is_computed_from() {
     let mirror = Mirror::new();
     let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
     assert_eq!(exit_code, 0, "{output}");
@@ -133,7 +133,7 @@ fn a_book_transfer_changes_positions_and_is_among_the_movements() {
 }
 
 #[test]
-fn a_rewound_or_forked_log_is_reported_and_changes_no_answer() {
+fn a_rewound_or_forked_log_is_reported_and_changes_no_result() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
     let before = mirror.asks("SELECT * FROM positions", &[]);
@@ -212,7 +212,7 @@ fn the_status_says_when_witnesses_last_saw_the_log() {
 
 /// The test writes the screening results itself, because this institution has no compliance server.
 #[test]
-fn each_movement_shows_the_newest_answer_of_each_check() {
+fn each_movement_shows_the_newest_result_of_each_check() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
     let database = mirror.database.rsplit('/').next().unwrap();

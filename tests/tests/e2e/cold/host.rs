@@ -42,17 +42,17 @@ impl SignerHost {
         let who = ["--name", name, "--custodian", first, "--custodian", second];
         let mut terminal = host.open(desk, "init", &who);
         for _ in [first, second] {
-            terminal.answer("choose a passphrase, alone:", PASSPHRASE);
-            terminal.answer("Type it again:", PASSPHRASE);
+            terminal.respond("choose a passphrase, alone:", PASSPHRASE);
+            terminal.respond("Type it again:", PASSPHRASE);
         }
-        let shown = terminal.answer("Press Enter when all of them are there.", "");
+        let shown = terminal.respond("Press Enter when all of them are there.", "");
         let words = shown.lines().filter_map(|line| {
             let (number, word) = line.trim().split_once("  ")?;
             number.parse::<usize>().is_ok().then_some(word)
         });
         let words: Vec<_> = words.collect();
         assert_eq!(words.len(), 24, "{shown}");
-        terminal.answer("Type all words from the steel", &words.join(" "));
+        terminal.respond("Type all words from the steel", &words.join(" "));
         let enrollment = camera::read_static(&terminal.close());
         fs::write(host.enrollment(), &enrollment).unwrap();
         host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
@@ -101,12 +101,12 @@ impl SignerHost {
         }
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
         let mut terminal = self.open(desk, "airgap", &arguments);
-        terminal.answer("type the time, such as 2026-03-17T10:42:", "");
+        terminal.respond("type the time, such as 2026-03-17T10:42:", "");
         for number in ["1", "2"] {
-            terminal.answer("type your number:", number);
-            terminal.answer("Your passphrase:", PASSPHRASE);
+            terminal.respond("type your number:", number);
+            terminal.respond("Your passphrase:", PASSPHRASE);
         }
-        terminal.answer("Number on the seed bag:", "004417");
+        terminal.respond("Number on the seed bag:", "004417");
         while let (0, shown) =
             terminal.until(&["for another offline session:", "Scan its responses next."])
         {

@@ -75,7 +75,7 @@ impl Terminal {
     }
 
     /// Waits for a prompt, and types a line. Returns what was shown before it.
-    pub(super) fn answer(&mut self, question: &str, line: &str) -> String {
+    pub(super) fn respond(&mut self, question: &str, line: &str) -> String {
         let (_, before) = self.until(&[question]);
         self.enter(line);
         before

@@ -49,7 +49,7 @@ fn follow(cluster: &Cluster, signer: usize, ledger: &TestLedger) -> Link {
 }
 
 #[test]
-fn of_two_histories_signers_sign_for_one_at_most() {
+fn signers_sign_for_at_most_one_of_two_histories() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let common = cluster.ledger.clone();

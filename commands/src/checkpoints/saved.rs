@@ -40,7 +40,7 @@ pub enum LogRollbackError {
 
 /// Reads saved earlier checkpoints. Leaves out those without enough cosignatures of the witnesses that the
 /// present governance configuration names.
-pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
+pub fn load_saved_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
     let policy = Policy::current(bus).ok();
     let verified = |text: &String| {
         let checkpoint = policy.as_ref()?.count(text).ok()?;
@@ -54,7 +54,10 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
 /// because the log was rolled back, or the governance configuration names other witnesses or log keys since.
-pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
+pub async fn load_saved(
+    bus: &Bus,
+    text: &str,
+) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
     let policy = Policy::current(bus).map_err(LogRollbackError::Corrupt)?;
     let rollbacks = policy.rollbacks();
     match policy.rollbacks_named_in(text) {

@@ -54,7 +54,7 @@ pub(crate) enum ApproverCommand {
 
 #[derive(Args)]
 pub(crate) struct ApproverNew {
-    /// Your name: 1 to 40 of a-z, 0-9 and -.
+    /// Your name: 1 to 40 of a-z, 0-9, - and _.
     #[arg(value_parser = parse_label)]
     name: Label,
     /// The server's URL. The server doesn't have to exist yet.
@@ -72,7 +72,7 @@ impl ApproverNew {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
-            bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9 and -");
+            bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9, - and _");
         }
         let config = path::absolute(self.config.path()?)?;
         let directory = config.with_file_name(format!("strongroom-{name}"));

@@ -59,12 +59,12 @@ impl Label {
     }
 
     /// Whether this is a valid identifier for a rule, group, currency, operation or cosigner: 1 to
-    /// 40 characters from `a-z`, `0-9` and `-`.
+    /// 40 characters from `a-z`, `0-9`, `-` and `_`.
     ///
     /// Identifiers are restricted because files and commands refer to them, and approval messages
     /// show several on one line.
     pub fn is_id(&self) -> bool {
-        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_".contains(&b);
         self.0.len() <= 40 && self.0.bytes().all(is_allowed)
     }
 }
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn an_id_is_a_short_label_without_spaces_and_capital_letters() {
         let is_id = |text: &str| Label::try_from(text.to_owned()).unwrap().is_id();
-        for right in ["a", "exchange-1", &"x".repeat(40)] {
+        for right in ["a", "exchange-1", "read_wallets", &"x".repeat(40)] {
             assert!(is_id(right), "{right}");
         }
         for wrong in ["Ann", "ann smith", "ä", "a,b", &"x".repeat(41)] {

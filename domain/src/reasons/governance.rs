@@ -71,7 +71,7 @@ crate::define_reasons! {
         "user {user} needs the approver role to be in a group";
     group_name_invalid(user: UserId, group: &Label) =
         "the group {group} of user {user} has an invalid name",
-        next "Use 1 to 40 lowercase letters, digits and hyphens";
+        next "Use 1 to 40 of the characters a-z, 0-9, - and _";
     approval_key_without_role(user: UserId) =
         "user {user} needs the approver or compliance role to have approval keys";
     auto_approver_rights_invalid(user: UserId) =

@@ -120,7 +120,7 @@ crate::define_reasons! {
     cosigner_duplicate() =
         "each cosigner must have a unique name and a unique key";
     cosigner_name_invalid(name: &Label) =
-        "the cosigner name {name} must be 1 to 40 lowercase letters, digits or hyphens";
+        "the cosigner name {name} must be 1 to 40 of the characters a-z, 0-9, - and _";
     cosigner_key_too_long(name: &Label) =
         "the key of cosigner {name} is too long to be a descriptor key expression";
 

@@ -90,7 +90,7 @@ crate::define_reasons! {
          allows more";
     identifier_invalid(name: &Label) =
         "{name} is not a valid identifier",
-        next "Use 1 to 40 lowercase letters, digits and hyphens";
+        next "Use 1 to 40 of the characters a-z, 0-9, - and _";
     rule_id_reserved() =
         "its ID is reserved for a built-in rule",
         next "Choose another ID";
@@ -101,7 +101,7 @@ crate::define_reasons! {
         next "Add the token to `tokens`";
     required_list_name_invalid(list: &Label) =
         "{list} is not a valid name for a sanctions list",
-        next "Use 1 to 40 lowercase letters, digits and hyphens";
+        next "Use 1 to 40 of the characters a-z, 0-9, - and _";
     name_match_threshold_invalid() =
         "`compliance.lists.names_at` must be between 50 and 100 percent";
     zero_review_sample() =
@@ -117,7 +117,7 @@ crate::define_reasons! {
          clear a transfer";
     client_classes_invalid() =
         "`compliance.clients.classes` must list one or more distinct names, each of 1 to 40 \
-         lowercase letters, digits and hyphens";
+         of the characters a-z, 0-9, - and _";
     rule_scope_unsupported(allowed: &[&str]) =
         "this kind of rule can be scoped only by {allowed}",
         next "Remove its other conditions";

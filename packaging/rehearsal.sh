@@ -32,7 +32,7 @@ change_users() { agree "$(post proposals "{\"subject\":{\"users\":$1}}" | field 
 enroll_service_account() {
   local id
   id=$(cat /proc/sys/kernel/random/uuid)
-  change_users "{\"enroll-service-account\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
+  change_users "{\"enroll_service_account\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
   echo "$id"
 }
 
@@ -170,7 +170,7 @@ switch_to() {
   done
 }
 
-propose_protocol_version() { post proposals "{\"subject\":{\"users\":{\"change-protocol-version\":{\"protocol_version\":$next_protocol_version}}}}"; }
+propose_protocol_version() { post proposals "{\"subject\":{\"users\":{\"change_protocol_version\":{\"protocol_version\":$next_protocol_version}}}}"; }
 
 protocol_version_in_force() { api governance | tail -n 1 | field protocol_version; }
 
@@ -179,7 +179,7 @@ has_next_protocol_version() { [ "$(protocol_version_in_force)" = "$next_protocol
 protocol_version_is_refused() {
   local response
   response=$(propose_protocol_version)
-  [ "$(field code <<<"$response")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $response"
+  [ "$(field code <<<"$response")" = protocol_version ] || die "protocol version $next_protocol_version was not refused: $response"
   diary "protocol version $next_protocol_version is refused: $(field detail <<<"$response")"
 }
 

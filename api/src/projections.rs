@@ -89,24 +89,24 @@ static DAYS: [Column; 2] = [
 
 pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint {
-        item: Some("read-account"),
+        item: Some("read_account"),
         details: &[Detail::Rows(&ACCOUNTS)],
-        ..Endpoint::list(&CLIENTS, "/api/v1/clients", "read-accounts")
+        ..Endpoint::list(&CLIENTS, "/api/v1/clients", "read_accounts")
     },
     Endpoint {
-        item: Some("read-account"),
+        item: Some("read_account"),
         details: &[Detail::Rows(&HOLDS), Detail::Rows(&ADDRESSES)],
-        ..Endpoint::list(&ACCOUNTS, "/api/v1/accounts", "read-accounts")
+        ..Endpoint::list(&ACCOUNTS, "/api/v1/accounts", "read_accounts")
     },
     Endpoint {
-        item: Some("read-wallet"),
+        item: Some("read_wallet"),
         details: &[Detail::Rows(&HOLDINGS), Detail::Rows(&ADDRESSES)],
-        ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read-wallets")
+        ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read_wallets")
     },
-    Endpoint::list(&POSTINGS, "/api/v1/postings", "read-postings"),
-    Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read-wallets"),
+    Endpoint::list(&POSTINGS, "/api/v1/postings", "read_postings"),
+    Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read_wallets"),
     Endpoint {
-        item: Some("read-transfer"),
+        item: Some("read_transfer"),
         details: &[
             Detail::Row(&PROPOSALS),
             Detail::Rows(&ATTEMPTS),
@@ -115,34 +115,34 @@ pub static ENDPOINTS: &[Endpoint] = &[
             Detail::Added(&COSIGNERS),
             Detail::Entries(transfer_streams),
         ],
-        ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", "read-transfers")
+        ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", "read_transfers")
     },
     Endpoint {
         default: Some(("state", "open")),
-        ..Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read-proposals")
+        ..Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read_proposals")
     },
-    Endpoint { item: Some("read-key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read-keys") },
-    Endpoint::list(&REFUSALS, "/api/v1/refusals", "read-refusals"),
-    Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read-balances"),
+    Endpoint { item: Some("read_key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read_keys") },
+    Endpoint::list(&REFUSALS, "/api/v1/refusals", "read_refusals"),
+    Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read_balances"),
     Endpoint {
-        item: Some("read-deposits"),
-        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read-deposits")
+        item: Some("read_deposits"),
+        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read_deposits")
     },
-    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read-transfers"),
-    Endpoint::list(&SIGNERS, "/api/v1/signers", "read-signers"),
+    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read_transfers"),
+    Endpoint::list(&SIGNERS, "/api/v1/signers", "read_signers"),
     // Who unlocked a signer is a matter of its keys.
-    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read-keys"),
-    Endpoint::list(&FREEZES, "/api/v1/freezes", "read-freezes"),
-    Endpoint::list(&PRICES, "/api/v1/prices", "read-prices"),
-    Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read-screenings"),
-    Endpoint::list(&LISTS, "/api/v1/lists", "read-screenings"),
-    Endpoint::list(&ERASURES, "/api/v1/erasures", "read-screenings"),
-    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read-screenings"),
-    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", "read-discrepancies"),
-    Endpoint::list(&RESERVES, "/api/v1/reserves", "read-reserves"),
-    Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read-reserves"),
-    Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read-name-requests"),
-    Endpoint::list(&POLICIES, "/api/v1/policies", "read-policy"),
-    Endpoint::newest(&POLICIES, "/api/v1/policy", "read-policy"),
-    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", "read-governance"),
+    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read_keys"),
+    Endpoint::list(&FREEZES, "/api/v1/freezes", "read_freezes"),
+    Endpoint::list(&PRICES, "/api/v1/prices", "read_prices"),
+    Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read_screenings"),
+    Endpoint::list(&LISTS, "/api/v1/lists", "read_screenings"),
+    Endpoint::list(&ERASURES, "/api/v1/erasures", "read_screenings"),
+    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read_screenings"),
+    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", "read_discrepancies"),
+    Endpoint::list(&RESERVES, "/api/v1/reserves", "read_reserves"),
+    Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read_reserves"),
+    Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read_name_requests"),
+    Endpoint::list(&POLICIES, "/api/v1/policies", "read_policy"),
+    Endpoint::newest(&POLICIES, "/api/v1/policy", "read_policy"),
+    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", "read_governance"),
 ];

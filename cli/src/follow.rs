@@ -164,7 +164,7 @@ impl AutoApprover {
         let key = json!(self.key.public().public());
         let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key));
         let is_asked = list(proposal, "group").any(|user| *user == self.own_id);
-        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book-transfer");
+        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book_transfer");
         let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
         (is_order && is_asked && !has_voted).then_some(id)
     }
@@ -557,7 +557,7 @@ mod tests {
 
     #[test]
     fn each_field_of_a_book_transfer_is_compared() {
-        let order = json!({ "subject": { "book-transfer": {
+        let order = json!({ "subject": { "book_transfer": {
             "external_id": "trades", "order_date": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
         }}});
         let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
@@ -571,9 +571,9 @@ mod tests {
             ("to", json!({ ID: "5" })),
         ] {
             let mut changed = order.clone();
-            changed["subject"]["book-transfer"][field] = other;
+            changed["subject"]["book_transfer"][field] = other;
             assert_eq!(difference(&changed), Some(field));
         }
-        assert_eq!(difference(&json!({ "subject": { "prove-reserves": {} } })), Some("subject"));
+        assert_eq!(difference(&json!({ "subject": { "prove_reserves": {} } })), Some("subject"));
     }
 }

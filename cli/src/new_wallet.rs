@@ -120,7 +120,7 @@ impl ProposedKey {
             match (key_state.as_str(), proposal_state.as_str()) {
                 ("active", _) => return Ok(key),
                 (
-                    "awaiting-approval" | "generating" | "unproven",
+                    "awaiting_approval" | "generating" | "unproven",
                     "open" | "approved" | "fulfilled",
                 ) => {
                     tokio::time::sleep(POLL_INTERVAL).await;

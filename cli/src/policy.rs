@@ -146,7 +146,7 @@ impl Propose {
             let version = in_force.get("version").and_then(Value::as_u64).unwrap_or_default();
             let next = u32::try_from(version.saturating_add(1)).unwrap_or(u32::MAX);
             let proposed = read_policy(&self.policy, next)?;
-            let request = json!({ "subject": { "policy-change": proposed } });
+            let request = json!({ "subject": { "policy_change": proposed } });
             server_client.post("/proposals", &request).await
         });
         say.json(&response?)

@@ -61,7 +61,7 @@ pub enum ReservesRequest {
 impl ReservesRequest {
     pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let response = match self {
-            Self::Open { config } => config.propose(&json!({ "prove-reserves": {} })),
+            Self::Open { config } => config.propose(&json!({ "prove_reserves": {} })),
             Self::Status { config } => config.get("/reserves"),
             Self::Seal { epoch, without, hidden, config } => {
                 let request = json!({ "epoch": epoch, "unproven": without, "hidden": hidden });

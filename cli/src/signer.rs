@@ -43,7 +43,7 @@ impl SignerCommand {
                 config.post(&format!("/signers/{signer}/quarantine"), &json!({"reason": reason}))?
             }
             Self::Release { signer } => {
-                config.propose(&json!({"release-signer": {"signer": signer}}))?
+                config.propose(&json!({"release_signer": {"signer": signer}}))?
             }
             Self::Retire { signer } => {
                 config.propose(&json!({"signers": {"retire": {"signer": signer}}}))?

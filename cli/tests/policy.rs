@@ -34,7 +34,7 @@ fn examples_beside_a_policy_are_run_and_failures_are_reported() {
     let (directory, policy) = directory();
     let result = run(&["policy", "test", &policy]).unwrap();
     assert!(result.contains("all met"), "{result}");
-    fs::write(&policy, POLICY.replace("up-to = \"5\"", "up-to = \"4\"")).unwrap();
+    fs::write(&policy, POLICY.replace("up_to = \"5\"", "up_to = \"4\"")).unwrap();
     let error = run(&["policy", "test", &policy]).unwrap_err().to_string();
     assert!(error.contains("otherwise than expected"), "{error}");
     fs::remove_file(directory.path().join("policy.examples.toml")).unwrap();

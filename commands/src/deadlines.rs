@@ -221,8 +221,8 @@ impl Milestone {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Half => "half",
-            Self::NineTenths => "nine-tenths",
-            Self::LastMinute => "last-minute",
+            Self::NineTenths => "nine_tenths",
+            Self::LastMinute => "last_minute",
         }
     }
 }

@@ -64,7 +64,7 @@ pub struct InternalTransferScratch {
 }
 
 impl Job for InternalTransfers {
-    const NAME: &'static str = "internal-transfers";
+    const NAME: &'static str = "internal_transfers";
     type Item = WalletId;
     type Scratch = InternalTransferScratch;
 

@@ -20,17 +20,17 @@ use crate::{PAGES, PageRoute};
 
 /// The operations that every page uses, beside reading what it shows.
 static SHARED_OPERATIONS: [&str; 12] = [
-    "read-health",
-    "open-page",
+    "read_health",
+    "open_page",
     "enroll",
-    "sign-in",
-    "add-passkey",
-    "read-session",
-    "end-session",
-    "step-up",
-    "read-receipt",
-    "read-witness-policy",
-    "read-checkpoint-note",
+    "sign_in",
+    "add_passkey",
+    "read_session",
+    "end_session",
+    "step_up",
+    "read_receipt",
+    "read_witness_policy",
+    "read_checkpoint_note",
     "freeze",
 ];
 
@@ -40,28 +40,28 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
         "Security",
         &[
             "propose",
-            "propose-unfreeze",
-            "propose-release-key",
-            "propose-release-signer",
-            "import-offline-session",
-            "end-sessions",
-            "read-interruptions",
-            "read-freezes",
-            "read-refusals",
+            "propose_unfreeze",
+            "propose_release_key",
+            "propose_release_signer",
+            "import_offline_session",
+            "end_sessions",
+            "read_interruptions",
+            "read_freezes",
+            "read_refusals",
         ],
     ),
     (
         "Compliance",
         &[
             "propose",
-            "propose-screening",
-            "propose-confirm-on-chain",
-            "propose-set-client-status",
-            "propose-admit-counterparty",
-            "propose-accept-list",
-            "propose-hold-deposit",
-            "stop-transfer",
-            "read-reconciliation",
+            "propose_screening",
+            "propose_confirm_on_chain",
+            "propose_set_client_status",
+            "propose_admit_counterparty",
+            "propose_accept_list",
+            "propose_hold_deposit",
+            "stop_transfer",
+            "read_reconciliation",
         ],
     ),
 ];
@@ -191,7 +191,7 @@ mod tests {
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");
         }
-        assert!(offers("Security", "propose-unfreeze") && !offers("Security", "propose-users"));
-        assert!(offers("", "propose-users"));
+        assert!(offers("Security", "propose_unfreeze") && !offers("Security", "propose_users"));
+        assert!(offers("", "propose_users"));
     }
 }

@@ -154,7 +154,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
     let state = proposal.text("state");
     let id = proposal.text("proposal");
     match (kind, state) {
-        ("policy-change", "approved") if is_officer => Some(Button {
+        ("policy_change", "approved") if is_officer => Some(Button {
             path: format!("/api/v1/approvals/{id}/veto"),
             does: "Veto this policy",
             done: "Vetoed. The policy won’t come into force.",
@@ -172,7 +172,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
 
 /// Whether the proposal would add an approval key of this user.
 fn adds_key(proposal: &Row, user: &str) -> bool {
-    let key_owner = proposal.get("subject").pointer("/users/add-key/user");
+    let key_owner = proposal.get("subject").pointer("/users/add_key/user");
     key_owner.is_some_and(|key_owner| key_owner == user)
 }
 
@@ -184,7 +184,7 @@ pub(super) fn title(proposal: &Row) -> String {
         };
     }
     match proposal.text("kind") {
-        "book-transfer" => format!("Book transfer {}", proposal.text("external_id")),
+        "book_transfer" => format!("Book transfer {}", proposal.text("external_id")),
         "unfreeze" => match proposal.get("subject").pointer("/unfreeze/freezes") {
             Some(serde_json::Value::Array(ids)) if ids.len() > 1 => {
                 format!("Lift {} freezes", ids.len())
@@ -292,7 +292,7 @@ async fn earlier_payments(
     proposal: &Row,
 ) -> Result<Option<Vec<Row>>, Failure> {
     let client = proposal.text("client");
-    if client.is_empty() || !context.may("read-transfers") {
+    if client.is_empty() || !context.may("read_transfers") {
         return Ok(None);
     }
     let mut rows =
@@ -431,10 +431,10 @@ mod tests {
         let path = |kind, state, me, is_officer| {
             button(&proposal(kind, state), me, is_officer).map(|button| button.path)
         };
-        let veto = path("policy-change", "approved", "eve", true);
+        let veto = path("policy_change", "approved", "eve", true);
         assert_eq!(veto.as_deref(), Some("/api/v1/approvals/p/veto"));
-        assert_eq!(path("policy-change", "approved", "ian", false), None);
-        assert_eq!(path("policy-change", "fulfilled", "eve", true), None);
+        assert_eq!(path("policy_change", "approved", "ian", false), None);
+        assert_eq!(path("policy_change", "fulfilled", "eve", true), None);
         let cancel = path("users", "open", "ian", false);
         assert_eq!(cancel.as_deref(), Some("/api/v1/approvals/p/cancel"));
         assert_eq!(path("users", "open", "eve", true), None);

@@ -92,7 +92,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         movements: movements(&context, id).await?,
         addresses,
         limits: limits(&context, Some(id))?,
-        native_assets: if context.may("open-account") {
+        native_assets: if context.may("open_account") {
             native_asset_options(&context)
         } else {
             Vec::new()
@@ -159,7 +159,7 @@ async fn address_block(
         Some(_) => "",
     };
     let address = newest.as_ref().filter(|_| note.is_empty()).map(|row| row.text("address"));
-    let can_create = context.may("derive-address") && !network.has_own_node();
+    let can_create = context.may("derive_address") && !network.has_own_node();
     let wallets = if can_create { wallet_options(context, network, wallet) } else { Vec::new() };
     let lacks_wallet = can_create && address.is_none() && wallets.is_empty();
     let has_tokens = context.tokens.on(network).next().is_some();
@@ -195,7 +195,7 @@ fn wallet_options(
     network: Network,
     current: Option<WalletId>,
 ) -> Vec<Choice> {
-    if !context.may("read-wallets") {
+    if !context.may("read_wallets") {
         return Vec::new();
     }
     context.state(|state| {

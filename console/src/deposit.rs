@@ -43,7 +43,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
             "The client doesn’t have the money yet.",
         ));
         steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));
-    } else if ["confirming", "pending-screening"].contains(&row.text("state")) {
+    } else if ["confirming", "pending_screening"].contains(&row.text("state")) {
         if !waiting.is_empty() {
             steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
         }
@@ -56,7 +56,7 @@ fn progress(state: &str) -> &'static str {
     match state {
         "credited" => "is credited",
         "confirming" => "isn’t confirmed yet",
-        "pending-screening" => "is being checked",
+        "pending_screening" => "is being checked",
         "returned" => "goes back to the sender",
         "seized" => "goes to an authority",
         "reverted" => "was dropped by the blockchain",
@@ -77,17 +77,17 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
     }
     let seen_at = context.exact_time(row, "seen_at")?;
     let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
-    if !context.may("read-events") {
+    if !context.may("read_events") {
         return Ok(steps);
     }
     let filter = Filter::equals("stream", Stream::Deposit(id));
     for entry in context.newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.text("kind") {
-            "deposit.queued-for-screening" => (Tone::Paid, "Confirmed"),
+            "deposit.queued_for_screening" => (Tone::Paid, "Confirmed"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
             "deposit.held" => (Tone::Ended, "Held by compliance officers"),
             "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),
-            "deposit.seen-again" => (Tone::Paid, "Seen again"),
+            "deposit.seen_again" => (Tone::Paid, "Seen again"),
             _ => continue,
         };
         let time = context.exact_time(entry, "time")?;

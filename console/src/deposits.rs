@@ -26,7 +26,7 @@ const FILTERS: &[ListFilter] = &[
         &[
             ("", "All states"),
             ("confirming", "Confirming"),
-            ("pending-screening", "Pending screening"),
+            ("pending_screening", "Pending screening"),
             ("credited", "Credited"),
             ("returned", "Returned"),
             ("seized", "Seized"),
@@ -68,7 +68,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
     let mut pending = PendingDeposits::default();
     let mut amounts: Vec<(Asset, Amount)> = Vec::new();
-    for state_name in ["confirming", "pending-screening"] {
+    for state_name in ["confirming", "pending_screening"] {
         let filter = Filter::equals("state", state_name);
         let rows = context.newest(&DEPOSITS, filter, MAX_COUNTED).await?;
         pending.is_more |= u32::try_from(rows.len()) == Ok(MAX_COUNTED);
@@ -87,7 +87,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
 /// Whether compliance has refused the deposit, or waits for its officers. Users who may not read screening results see only
 /// that it is being checked.
 pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
-    if row.text("state") != "pending-screening" || !context.may("read-screenings") {
+    if row.text("state") != "pending_screening" || !context.may("read_screenings") {
         return false;
     }
     let Ok(id) = row.text("deposit").parse() else { return false };

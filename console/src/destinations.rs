@@ -57,7 +57,7 @@ struct DestinationLine<'a> {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&DESTINATIONS, FILTERS).await?;
-    let governance = context.may("read-policy").then(|| governance(&context)).transpose()?;
+    let governance = context.may("read_policy").then(|| governance(&context)).transpose()?;
     let policy = governance.as_ref().map(|governance| &governance.policy);
     let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy
         .into_iter()
@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
             .is_some_and(|policy| changes.iter().any(|row| is_based_on(row, policy))),
         lines: lines.collect::<Result<_, _>>()?,
         form: policy
-            .filter(|_| context.may("propose-policy-change"))
+            .filter(|_| context.may("propose_policy_change"))
             .map(|policy| destination_form(policy, "", None)),
     };
     context.page("Destinations", &page)

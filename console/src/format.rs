@@ -338,12 +338,12 @@ pub fn state(name: &str) -> Markup {
     let tone = match name {
         "active" => return plain(&words(name)),
         "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
-        "approved" | "signing" | "signed" | "broadcast" | "confirming" | "pending-screening"
+        "approved" | "signing" | "signed" | "broadcast" | "confirming" | "pending_screening"
         | "committed" => Tone::Going,
         "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
-        "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
+        "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in_force" | "quarantined"
         | "compromised" => Tone::Stopped,
-        "canceled" | "expired" | "canceled-on-chain" | "aborted" | "retired" | "returned"
+        "canceled" | "expired" | "canceled_on_chain" | "aborted" | "retired" | "returned"
         | "seized" => Tone::Ended,
         _ => Tone::Waits,
     };
@@ -379,7 +379,7 @@ pub(super) fn joined(pieces: &[Markup]) -> Markup {
     Safe(pieces.iter().map(|piece| piece.0.as_str()).collect())
 }
 
-/// `awaiting-approval` becomes `Awaiting approval`.
+/// `awaiting_approval` becomes `Awaiting approval`.
 pub fn words(name: &str) -> String {
     capitalized(&name.replace(['-', '_'], " "))
 }
@@ -643,12 +643,12 @@ mod tests {
 
     #[test]
     fn a_state_has_a_shape_and_a_word() {
-        let shown = state("awaiting-approval").0;
+        let shown = state("awaiting_approval").0;
         assert!(
             shown.contains("state waits") && shown.ends_with("Awaiting approval</span>"),
             "{shown}"
         );
-        assert!(state("in-force").0.contains("state stopped"));
+        assert!(state("in_force").0.contains("state stopped"));
         assert!(state("<b>").0.ends_with("&lt;b&gt;</span>"));
     }
 
@@ -688,7 +688,7 @@ mod tests {
         assert_eq!(user(id, id), "you");
         assert_eq!(user(id, ""), "user …19c5ef84");
         assert_eq!(user(&UserId::SERVER.to_string(), id), "the server");
-        assert_eq!(words("policy-change"), "Policy change");
+        assert_eq!(words("policy_change"), "Policy change");
         assert_eq!(words(""), "");
     }
 }

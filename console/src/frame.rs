@@ -70,7 +70,7 @@ impl FromRequestParts<Shared> for PageContext {
         let application = shared.application.clone();
         let authorization = application.authorization();
         let behind = application.why_projections_lag().await?;
-        let may_read = authorization.permits(&caller, "read-proposals");
+        let may_read = authorization.permits(&caller, "read_proposals");
         let awaiting_vote = if may_read { application.awaiting_vote(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {
             application.open_proposals(&awaiting_vote).await?
@@ -183,7 +183,7 @@ impl PageContext {
         main: &impl Template,
     ) -> Result<Page, Problem> {
         let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
-        let alerts = if self.may("read-alerts") { self.application.alert_count() } else { 0 };
+        let alerts = if self.may("read_alerts") { self.application.alert_count() } else { 0 };
         let head = self.application.log_head().position;
         // The numbers of things that wait for the user, and for any user.
         let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];

@@ -29,7 +29,7 @@ pub(super) struct Stopped {
 
 impl Stopped {
     pub(super) fn can_propose(&self, context: &PageContext) -> bool {
-        context.may(&format!("propose-{}", self.kind))
+        context.may(&format!("propose_{}", self.kind))
     }
 }
 
@@ -62,7 +62,7 @@ pub(super) async fn stopped(
             reason: cells::reason(row, "quarantined_reason").to_owned(),
             user: row.text("quarantined_by").to_owned(),
             since: context.ago(row, "changed_at")?,
-            kind: "release-signer",
+            kind: "release_signer",
             question: json!({ "signer": row.get("signer") }),
         });
     }
@@ -72,7 +72,7 @@ pub(super) async fn stopped(
             reason: cells::reason(row, "reason").to_owned(),
             user: String::new(),
             since: context.ago(row, "changed_at")?,
-            kind: "release-key",
+            kind: "release_key",
             question: json!({ "key": row.get("key") }),
         });
     }
@@ -151,7 +151,7 @@ impl PageContext {
     /// Reads the freezes of these scopes from memory, so that a projection which lags can't hide one. Empty if the user
     /// may not read freezes.
     pub(super) fn freezes(&self, scopes: &[FreezeScope]) -> Vec<FreezeNotice> {
-        if !self.may("read-freezes") {
+        if !self.may("read_freezes") {
             return Vec::new();
         }
         self.state(|state| {

@@ -104,7 +104,7 @@ pub(super) fn limits(
     context: &PageContext,
     client: Option<ClientId>,
 ) -> Result<Option<Markup>, Failure> {
-    if !context.may("read-limits") {
+    if !context.may("read_limits") {
         return Ok(None);
     }
     let mut used_limits = context.application.limits_used(client)?;

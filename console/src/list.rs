@@ -204,7 +204,7 @@ impl PageContext {
 
     /// The coins of the networks that have wallets, and the admitted tokens.
     fn asset_choices(&self) -> Vec<Choice> {
-        let mut assets = if self.may("read-wallets") {
+        let mut assets = if self.may("read_wallets") {
             self.native_assets()
         } else {
             Network::ALL.map(Network::native_asset).into()
@@ -216,7 +216,7 @@ impl PageContext {
 
     /// The coins of the networks that have a wallet. Empty if the user may not read wallets.
     pub(super) fn native_assets(&self) -> BTreeSet<Asset> {
-        if !self.may("read-wallets") {
+        if !self.may("read_wallets") {
             return BTreeSet::new();
         }
         self.state(|state| {

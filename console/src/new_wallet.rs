@@ -86,7 +86,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<SpareKey>, Failure> {
-    if !context.may("read-keys") || !context.may("read-proposals") {
+    if !context.may("read_keys") || !context.may("read_proposals") {
         return Ok(None);
     }
     let keys = context.newest(&KEYS, Filter::default(), MAX_ROWS).await?;
@@ -101,11 +101,11 @@ async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<Spare
 fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress {
     match (key_state, proposal_state) {
         ("active", _) => KeyProgress::Ready,
-        ("awaiting-approval", "open") => KeyProgress::AwaitsApproval,
-        ("awaiting-approval", "approved" | "fulfilled") | ("generating" | "unproven", _) => {
+        ("awaiting_approval", "open") => KeyProgress::AwaitsApproval,
+        ("awaiting_approval", "approved" | "fulfilled") | ("generating" | "unproven", _) => {
             KeyProgress::Generating
         }
-        ("awaiting-approval", _) => {
+        ("awaiting_approval", _) => {
             KeyProgress::Unusable(format!("Its proposal is {proposal_state}."))
         }
         _ => KeyProgress::Unusable(format!("Its state is “{key_state}”. {reason}")),
@@ -134,9 +134,9 @@ mod tests {
         let is_unusable = |key_state, proposal_state| {
             matches!(progress(key_state, proposal_state, ""), KeyProgress::Unusable(_))
         };
-        assert!(is_unusable("awaiting-approval", "rejected"));
+        assert!(is_unusable("awaiting_approval", "rejected"));
         assert!(is_unusable("failed", "fulfilled"));
         assert!(is_unusable("quarantined", "fulfilled"));
-        assert!(!is_unusable("awaiting-approval", "open"));
+        assert!(!is_unusable("awaiting_approval", "open"));
     }
 }

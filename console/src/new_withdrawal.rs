@@ -310,7 +310,7 @@ fn wallet_option(wallet: &Row) -> Result<Choice, Failure> {
 /// The policy's destinations on a network, by name. Empty if the user may not read the policy.
 fn destinations(context: &PageContext, network: &str) -> Vec<Destination> {
     let listed = context.policy(|policy| Some(policy.destinations.clone()));
-    let mut listed = listed.filter(|_| context.may("read-policy")).unwrap_or_default();
+    let mut listed = listed.filter(|_| context.may("read_policy")).unwrap_or_default();
     listed.retain(|destination| {
         destination.network.name() == network && !destination.address.is_any()
     });

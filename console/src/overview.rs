@@ -29,8 +29,8 @@ const MAX_WITHDRAWALS: usize = 5;
 
 /// The stages of a withdrawal, and their states. A stage links to the first of them.
 const STAGES: [(&str, &[&str]); 5] = [
-    ("Checks", &["pending-screening"]),
-    ("To approve", &["awaiting-approval"]),
+    ("Checks", &["pending_screening"]),
+    ("To approve", &["awaiting_approval"]),
     ("Time lock", &["approved"]),
     ("Signing", &["signing"]),
     ("Sent", &["broadcast", "signed"]),
@@ -85,7 +85,7 @@ struct StageCount {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let mut totals = asset_totals(&context).await?;
-    let in_force = Filter::equals("state", "in-force");
+    let in_force = Filter::equals("state", "in_force");
     let freezes = context.readable(&FREEZES, in_force, MAX_COUNTED).await?;
     let states = in_progress(&context).await?;
     // Items count with their collection.
@@ -148,14 +148,14 @@ const FIRST_STEPS: [[&str; 4]; 3] = [
         "Create a wallet",
         "Signers make its key together, after a quorum has approved it.",
         "/wallets/new",
-        "request-key",
+        "request_key",
     ],
-    ["Add a client", "The client gets an address for deposits.", "/clients/new", "open-account"],
+    ["Add a client", "The client gets an address for deposits.", "/clients/new", "open_account"],
     [
         "Name the first destination",
         "A quorum agrees on the addresses to which withdrawals may go.",
         "/destinations",
-        "propose-policy-change",
+        "propose_policy_change",
     ],
 ];
 
@@ -208,10 +208,10 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
 
 async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
     let rows = context
-        .newest(&DEPOSITS, Filter::equals("state", "pending-screening"), MAX_COUNTED)
+        .newest(&DEPOSITS, Filter::equals("state", "pending_screening"), MAX_COUNTED)
         .await?;
     let held = rows.iter().filter(|row| is_held(context, row)).count();
-    let path = "/deposits?state=pending-screening";
+    let path = "/deposits?state=pending_screening";
     let note = match (held, rows.len()) {
         (_, 0) => plain("None is being checked."),
         (0, checked) => link(path, &format!("{checked} being checked")),

@@ -26,9 +26,9 @@ const RECENT_POLICIES: u32 = 4;
 
 /// The titles under which rules stand, with their kinds. A kind that isn't named here stands under [`OTHER_RULES`].
 const TOPICS: [(&str, &[&str]); 4] = [
-    ("Who must approve a withdrawal", &["tiers", "approvals", "maker-not-checker"]),
-    ("Where money can go", &["permit", "forbid", "allowlist", "own-wallets", "cleared"]),
-    ("How much", &["velocity", "book-velocity", "max-fee", "max-balance"]),
+    ("Who must approve a withdrawal", &["tiers", "approvals", "maker_not_checker"]),
+    ("Where money can go", &["permit", "forbid", "allowlist", "own_wallets", "cleared"]),
+    ("How much", &["velocity", "book_velocity", "max_fee", "max_balance"]),
     ("When", &["hours", "delay"]),
 ];
 const OTHER_RULES: &str = "Other rules";
@@ -94,7 +94,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         waiting,
         is_more: is_more && waiting > 0,
         proposed,
-        form: context.may("propose-policy-change").then(|| value_form(&policy, "", None)),
+        form: context.may("propose_policy_change").then(|| value_form(&policy, "", None)),
         earlier: enacted_policies(&context, &recent)?,
     };
     context.page("Policy", &page)
@@ -137,7 +137,7 @@ pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
 pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
     for state_name in ["approved", "open"] {
-        let mut filter = Filter::equals("kind", "policy-change");
+        let mut filter = Filter::equals("kind", "policy_change");
         filter.cells.push(("state", state_name.into()));
         rows.extend(context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
     }
@@ -147,7 +147,7 @@ pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>,
 /// The changes whose approvals became void since then. They are shown, so that no user assumes that
 /// they are in force.
 async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, Failure> {
-    let filter = Filter::equals("kind", "policy-change");
+    let filter = Filter::equals("kind", "policy_change");
     let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
     rows.retain(|row| {
         row.text("state") == "voided"
@@ -196,7 +196,7 @@ pub(crate) async fn proposal_differences(
     context: &PageContext,
     proposal: &Row,
 ) -> Result<Markup, Failure> {
-    if proposal.text("kind") != "policy-change" || !context.may("read-policy") {
+    if proposal.text("kind") != "policy_change" || !context.may("read_policy") {
         return Ok(plain(""));
     }
     let Subject::PolicyChange(proposed) = proposal.read::<Subject>("subject")? else {

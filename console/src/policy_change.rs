@@ -109,7 +109,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         quorum: quorum.join(" and "),
         delay: wait(governance.quorums.policy_delay_s),
         cooling_off: wait(policy.cooling_off_s()).filter(|_| adds),
-        may_propose: context.may("propose-policy-change"),
+        may_propose: context.may("propose_policy_change"),
         value_form: value_form(&policy, &earlier, refused.as_ref()),
         destination_form: destination_form(&policy, &earlier, refused.as_ref()),
     };
@@ -197,7 +197,7 @@ fn rule_values(rule: &PolicyRule, policy: &Policy) -> Vec<RuleValue> {
     for (name, part) in file_form(rule, policy).as_object().into_iter().flatten() {
         // The rule's own id says enough about its kind.
         let is_kind = part.is_object();
-        let words = if is_kind { String::new() } else { format!(" {}", name.replace('-', " ")) };
+        let words = if is_kind { String::new() } else { format!(" {}", name.replace('_', " ")) };
         if name != "id" {
             let title = format!("{}:{words}", rule.id);
             add_values(&mut values, part, format!("{}/{name}", rule.id), title);
@@ -210,7 +210,7 @@ fn add_values(values: &mut Vec<RuleValue>, part: &Value, key: String, title: Str
     match part {
         Value::Object(fields) => {
             for (name, field) in fields {
-                let title = format!("{title} {}", name.replace('-', " "));
+                let title = format!("{title} {}", name.replace('_', " "));
                 add_values(values, field, format!("{key}/{name}"), title);
             }
         }

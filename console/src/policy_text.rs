@@ -106,9 +106,9 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
         return Some(name.to_string());
     }
     let candidates = [
-        ("read-accounts", LabelTarget::Client(id.parse().ok()?)),
-        ("read-accounts", LabelTarget::Account(id.parse().ok()?)),
-        ("read-wallets", LabelTarget::Wallet(id.parse().ok()?)),
+        ("read_accounts", LabelTarget::Client(id.parse().ok()?)),
+        ("read_accounts", LabelTarget::Account(id.parse().ok()?)),
+        ("read_wallets", LabelTarget::Wallet(id.parse().ok()?)),
     ];
     let may_read = |operation: &str| context.caller.clients.is_none() && context.may(operation);
     let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(operation));
@@ -157,7 +157,7 @@ mod tests {
     fn amounts_are_shortened_but_never_rounded() {
         for (fact, expected) in [
             ("at most 1000.00000000 LTC (100000000000 litoshi); only", "at most 1,000 LTC; only"),
-            ("0.000001 USDC (1 base units) (max-fee)", "0.000001 USDC (max-fee)"),
+            ("0.000001 USDC (1 base units) (max_fee)", "0.000001 USDC (max_fee)"),
             ("up to a value of 10000.50 (1000050 minor units), then", "up to 10,000.50 USD, then"),
             ("at most 20 transfers (velocity)", "at most 20 transfers (velocity)"),
         ] {

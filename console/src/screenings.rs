@@ -37,7 +37,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&SCREENINGS, FILTERS).await?;
     let refusals = Filter::equals("verdict", "refuse");
     let refused = context.newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
-    let checking = Filter::equals("state", "pending-screening");
+    let checking = Filter::equals("state", "pending_screening");
     let checking = context.readable(&DEPOSITS, checking, MAX_COUNTED).await?;
     let page = Screenings {
         context: &context,

@@ -56,7 +56,7 @@ const MAX_NAMES: usize = 3;
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let application = &context.application;
     let refusals = readable_rows(&context, &REFUSALS, Filter::default()).await?;
-    let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in-force")).await?;
+    let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in_force")).await?;
     let signers = signers(&context).await?;
     let events = day(&context, &refusals, &signers).await?;
     let interruptions = application.interruptions(&context.presenter);

@@ -116,7 +116,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     users.sort_by_key(|user| (user.name.is_none(), user.name.clone()));
     let changes = waiting_changes(&context, None);
     let mut leftovers = Vec::new();
-    if context.may("set-contact") && context.may("read-contacts") {
+    if context.may("set_contact") && context.may("read_contacts") {
         leftovers = context.application.contacts(&context.caller).await?;
         leftovers.retain(|contact| users.iter().all(|user| user.user != contact.user));
         leftovers
@@ -141,13 +141,13 @@ pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Pag
     let user = user.ok_or_else(|| Failure::NotFound { what: "user", id: id.to_string() })?;
     // Only administrators get the addresses of others.
     let mut contacts = Vec::new();
-    if context.may("read-contacts") {
+    if context.may("read_contacts") {
         contacts = context.application.contacts(&context.caller).await?;
     }
     let contact = contacts.into_iter().find(|contact| contact.user == user.user);
-    let editable = if context.may("set-contact") {
+    let editable = if context.may("set_contact") {
         EditableContact::NameAndEmail
-    } else if id == context.caller.user && context.may("set-own-email") {
+    } else if id == context.caller.user && context.may("set_own_email") {
         EditableContact::Email
     } else {
         EditableContact::Nothing
@@ -228,7 +228,7 @@ fn groups(user: &UserView) -> String {
 /// Returns the open proposals about one user, or about all users. Callers who may not read
 /// proposals get only their own.
 fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<WaitingChange> {
-    let may_read = context.may("read-proposals");
+    let may_read = context.may("read_proposals");
     context.state(|state| {
         let proposals = state.open_proposals.iter();
         let readable =
@@ -262,7 +262,7 @@ fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<Wai
 fn rights_fields(context: &PageContext, user: Option<&UserView>) -> Markup {
     let viewer = [Role::Viewer.name().to_owned()];
     markup(&RightsFields {
-        prefix: if user.is_some() { "change-rights." } else { "" },
+        prefix: if user.is_some() { "change_rights." } else { "" },
         checked_roles: user.map_or(&viewer, |user| &user.roles),
         checked_groups: user.map_or(&[], |user| &user.groups),
         groups: context.state(group_names),

@@ -160,7 +160,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
     let row = context.row(&WALLETS, id).await?;
     let network: Network = row.read("network").map_err(Failure::from)?;
     let mut signers = String::new();
-    if context.may("read-key") {
+    if context.may("read_key") {
         signers = key_participants(&context.row(&KEYS, row.text("key")).await?);
     }
     let page = Wallet {

@@ -160,7 +160,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     };
     let waiting = capitalized(&waiting(&context, &row)?);
     let is_early =
-        ["pending-screening", "awaiting-approval", "approved"].contains(&row.text("state"));
+        ["pending_screening", "awaiting_approval", "approved"].contains(&row.text("state"));
     let page = Withdrawal {
         context: &context,
         row: &row,
@@ -182,8 +182,8 @@ fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure
 fn progress(row: &Row) -> String {
     let state = row.text("state");
     match state {
-        "pending-screening" => "is being checked".to_owned(),
-        "awaiting-approval" => "is awaiting approval".to_owned(),
+        "pending_screening" => "is being checked".to_owned(),
+        "awaiting_approval" => "is awaiting approval".to_owned(),
         "signing" => "is being signed".to_owned(),
         "broadcast" => "is sent".to_owned(),
         "confirmed" if !row.get("call").is_null() => "is carried out".to_owned(),
@@ -251,7 +251,7 @@ impl Timeline<'_> {
         if kind == "transfer.requested" {
             step.detail = rules(self.row.get("decision"));
         }
-        if ["transfer.attempt-broadcast", "transfer.confirmed", "transfer.canceled-on-chain"]
+        if ["transfer.attempt_broadcast", "transfer.confirmed", "transfer.canceled_on_chain"]
             .contains(&kind)
         {
             step.detail = self.transaction(at);
@@ -262,7 +262,7 @@ impl Timeline<'_> {
     /// The row has only the newest transaction, so earlier steps, which may be about another one, show none.
     fn transaction(&self, at: u64) -> Option<Markup> {
         let newer_kinds =
-            ["transfer.attempt-signed", "transfer.confirmed", "transfer.canceled-on-chain"];
+            ["transfer.attempt_signed", "transfer.confirmed", "transfer.canceled_on_chain"];
         let is_newer =
             |logged: &Row| logged.position() > at && newer_kinds.contains(&logged.text("kind"));
         if self.item.rows("entries").iter().any(is_newer) {
@@ -279,16 +279,16 @@ impl Timeline<'_> {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
             }
-            "transfer.internal-requested" => {
+            "transfer.internal_requested" => {
                 done("Started by the server, within an approved limit")
             }
-            "transfer.batch-formed" => done("Formed by the server, to pay several withdrawals"),
+            "transfer.batch_formed" => done("Formed by the server, to pay several withdrawals"),
             "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
             "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
-            "proposal.rejection-recorded" => {
+            "proposal.rejection_recorded" => {
                 Step::new(Tone::Stopped, self.vote(at, "Rejected"), "")
             }
             "transfer.approved" => {
@@ -296,15 +296,15 @@ impl Timeline<'_> {
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
                 Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
             }
-            "transfer.attempt-authorized" => done("Signers asked to sign the transaction"),
-            "transfer.return-authorized" => done("Signers asked to sign a replacement"),
-            "transfer.attempt-refused" => self.refusal(at),
-            "transfer.partially-signed" => done("Signed by a cosigner"),
-            "transfer.attempt-signed" => done("Signed"),
-            "transfer.attempt-found" => done("Found on the blockchain"),
-            "transfer.attempt-broadcast" => done("Sent"),
-            "transfer.max-fee-raised" => done("Higher fee approved"),
-            "transfer.cancellation-approved" => done("Cancellation approved"),
+            "transfer.attempt_authorized" => done("Signers asked to sign the transaction"),
+            "transfer.return_authorized" => done("Signers asked to sign a replacement"),
+            "transfer.attempt_refused" => self.refusal(at),
+            "transfer.partially_signed" => done("Signed by a cosigner"),
+            "transfer.attempt_signed" => done("Signed"),
+            "transfer.attempt_found" => done("Found on the blockchain"),
+            "transfer.attempt_broadcast" => done("Sent"),
+            "transfer.max_fee_raised" => done("Higher fee approved"),
+            "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
             }
@@ -312,8 +312,8 @@ impl Timeline<'_> {
             "transfer.reverted" => {
                 Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }
-            "transfer.canceled-on-chain" => ended("Canceled on the blockchain"),
-            "transfer.attempts-expired" => ended("Expired before the blockchain took it"),
+            "transfer.canceled_on_chain" => ended("Canceled on the blockchain"),
+            "transfer.attempts_expired" => ended("Expired before the blockchain took it"),
             "transfer.failed" => Step::new(Tone::Held, "Failed", cells::reason(row, "reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
@@ -408,11 +408,11 @@ mod tests {
             "entries": [
                 entry(1, "transfer.requested"), entry(2, "proposal.opened"),
                 entry(3, "proposal.approved"), entry(4, "transfer.approved"),
-                entry(5, "transfer.attempt-refused"), entry(6, "transfer.failed"),
+                entry(5, "transfer.attempt_refused"), entry(6, "transfer.failed"),
             ],
             "proposal": { "votes": [{ "position": 3, "approver": "ada" }] },
             "refusals": [
-                { "position": 5, "signer": "oslo", "code": "signer-expired", "reason": { "message": "too late" } },
+                { "position": 5, "signer": "oslo", "code": "signer_expired", "reason": { "message": "too late" } },
             ],
         });
         let row = Row(row.as_object().unwrap().clone());
@@ -431,7 +431,7 @@ mod tests {
                 ("Requested by user …ian-1", ""),
                 ("Approved by you", ""),
                 ("Approved", "Time lock: 10 min"),
-                ("Refused by signer …oslo", "too late (signer-expired)"),
+                ("Refused by signer …oslo", "too late (signer_expired)"),
                 ("Failed", "<script>"),
             ]
         );

@@ -19,7 +19,7 @@ use crate::{
 
 /// The states of a transfer in progress, in their order.
 const IN_PROGRESS: [&str; 6] =
-    ["pending-screening", "awaiting-approval", "approved", "signing", "signed", "broadcast"];
+    ["pending_screening", "awaiting_approval", "approved", "signing", "signed", "broadcast"];
 
 /// The most transfers that are counted in each state. If there are more, the page says `at least`.
 const READ_PER_STATE: u32 = 50;
@@ -27,8 +27,8 @@ const READ_PER_STATE: u32 = 50;
 /// The projection's states, and the page's words for them.
 const STATES: &[(&str, &str)] = &[
     ("", "All states"),
-    ("pending-screening", "Pending screening"),
-    ("awaiting-approval", "To approve"),
+    ("pending_screening", "Pending screening"),
+    ("awaiting_approval", "To approve"),
     ("approved", "Approved or in time lock"),
     ("signing", "Signing"),
     ("signed", "Signed"),
@@ -40,7 +40,7 @@ const STATES: &[(&str, &str)] = &[
     ("canceled", "Canceled"),
     ("expired", "Expired"),
     ("failed", "Failed"),
-    ("canceled-on-chain", "Canceled on chain"),
+    ("canceled_on_chain", "Canceled on chain"),
 ];
 
 const FILTERS: &[ListFilter] = &[
@@ -123,7 +123,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         awaiting_vote: open_rows.filter(|row| context.waits_for_me(row)).count(),
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
-        can_request: context.may("request-transfer"),
+        can_request: context.may("request_transfer"),
         currency: context.currency.clone(),
         lines,
         listing,
@@ -156,7 +156,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
         state: transfer_state(context, row),
         note: match (freeze, row.text("state")) {
             (Some(freeze), _) => freeze.to_owned(),
-            (None, "awaiting-approval") => format!("by {}", awaited_approvers(context, row)),
+            (None, "awaiting_approval") => format!("by {}", awaited_approvers(context, row)),
             (None, _) if is_in_progress(row) => {
                 confirmations(row).map_or_else(|| waiting(context, row), Ok)?
             }
@@ -170,7 +170,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
 pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
     match (stopping_freeze(context, row), row.text("state")) {
         (Some(_), _) => state_as(Tone::Stopped, "Frozen"),
-        (None, "awaiting-approval") => state_as(Tone::Waits, "To approve"),
+        (None, "awaiting_approval") => state_as(Tone::Waits, "To approve"),
         (None, "broadcast") => state_as(Tone::Going, "Sent"),
         (None, "confirmed") if !row.get("call").is_null() => state_as(Tone::Paid, "Called"),
         (None, "confirmed") => state_as(Tone::Paid, "Paid"),
@@ -192,7 +192,7 @@ pub(super) fn destination_name(row: &Row) -> Markup {
 
 /// The freeze that stops a transfer, in words. No freeze stops what is signed.
 pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
-    if !["pending-screening", "awaiting-approval", "approved", "signing"]
+    if !["pending_screening", "awaiting_approval", "approved", "signing"]
         .contains(&row.text("state"))
     {
         return None;
@@ -226,7 +226,7 @@ fn awaited_approvers(context: &PageContext, row: &Row) -> String {
 pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failure> {
     let state_reason = || cells::reason(row, "state_reason").to_owned();
     Ok(match row.text("state") {
-        "awaiting-approval" => format!("waiting for {}", awaited_approvers(context, row)),
+        "awaiting_approval" => format!("waiting for {}", awaited_approvers(context, row)),
         "approved" => {
             let approved_at: Timestamp = row.read("approved_at")?;
             match seconds_between(context.now, approved_at.plus_seconds(row.read("delay_s")?)) {

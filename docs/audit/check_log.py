@@ -65,9 +65,9 @@ for part in files:
             for _, kind, fields in json.loads(payload)[1:]:  # after the command
                 if kind == "governance.initialized":
                     origin = f"strongroom/{fields['governance']['log']}"
-                elif kind == "governance.log-rolled-back":
+                elif kind == "governance.log_rolled_back":
                     number = fields["rollback"]["number"]
-                elif kind == "governance.users-changed" and "change-log-keys" in fields["change"]:
+                elif kind == "governance.users_changed" and "change_log_keys" in fields["change"]:
                     number = keys_since = number + 1
                 if number:
                     origin = "/".join(origin.split("/")[:2] + [str(number)])

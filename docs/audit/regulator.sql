@@ -138,7 +138,7 @@ SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps travel-rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps Travel Rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';
@@ -206,13 +206,13 @@ SELECT p.kind, p.state, p.initiator, p.approvals_needed,
   ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'reject'
     ORDER BY r.row) AS rejected_by,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
-FROM projections.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')
+FROM projections.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book_transfer')
 UNION ALL
-SELECT 'policy-tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
+SELECT 'policy_tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
   o.entry, m.log_size, m.log_root
 FROM projections.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
 COMMENT ON VIEW policy_and_users IS 'Every change that was asked for, also refused ones: of policies, users, signers and keys.';
-COMMENT ON COLUMN policy_and_users.kind IS 'policy-tightened: one officer can forbid more, which needs no quorum.';
+COMMENT ON COLUMN policy_and_users.kind IS 'policy_tightened: one officer can forbid more, which needs no quorum.';
 COMMENT ON COLUMN policy_and_users.initiator IS 'The user who asked. This user can''t approve.';
 
 CREATE VIEW integrity AS

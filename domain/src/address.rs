@@ -105,7 +105,7 @@ pub const GAP_LIMIT: u32 = 20;
 
 /// The `change` level of a BIP 44 path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Branch {
     /// The external chain, which receives payments.
     Deposit,

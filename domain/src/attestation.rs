@@ -25,7 +25,7 @@ pub const MAX_FACTS: usize = 1_000;
 
 /// A claim in the log about on-chain state, which signers can't verify themselves.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AttestedFact {
     /// The deposit is confirmed on chain, exactly as the log records it.
     Deposit(DepositId),
@@ -61,7 +61,7 @@ pub struct Attestation {
 
 /// The party that attested to a fact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ObservedBy {
     /// A service account with the observer role.
     Observer(UserId),

@@ -16,7 +16,7 @@ events! {
     ClientEvent:
 
     /// A client's status was set or changed.
-    pub struct ClientStatusSet = "client.status-set" {
+    pub struct ClientStatusSet = "client.status_set" {
         /// The client concerned.
         pub client: ClientId,
         /// The new status.
@@ -35,7 +35,7 @@ pub const MAX_CLIENTS: usize = 1_000;
 
 /// The state of the institution's relationship with a client.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientStatus {
     /// Due diligence is complete.
     Active {
@@ -53,7 +53,7 @@ pub enum ClientStatus {
 
 /// Who set a status.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientStatusAuthor {
     /// The compliance quorum.
     Officers {

@@ -26,7 +26,7 @@ pub(crate) const MAX_PRUNED_AT_ONCE: usize = 16;
 
 /// An item that is waiting to be pruned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum ClosedItem {
     Transfer(TransferId),
     Proposal(ProposalId),

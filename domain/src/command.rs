@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 /// hold the event to record.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
     // The log.
     /// Creates the log's genesis entry, with the initial governance configuration.
@@ -360,7 +360,7 @@ impl Command {
 
 /// The wallet funds that are reserved for a transfer, so that no other transfer uses them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Spends {
     /// These UTXOs, on UTXO networks.
     Utxos(Vec<OutPoint>),

@@ -7,7 +7,7 @@
 //! An *attempt* is one transaction of a transfer. A *witness* cosigns checkpoints of the log so
 //! that a fork can be detected; connected signers are witnesses.
 //!
-//! The event `signer.offline-session-completed` embeds requests and responses, so their serialized
+//! The event `signer.offline_session_completed` embeds requests and responses, so their serialized
 //! form is frozen like that of events.
 
 use crate::{
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 /// A request from the server to a signer.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "request", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", tag = "request", deny_unknown_fields)]
 pub enum SignerRequest {
     /// Requests the signer's identity and its position in the log.
     Status,
@@ -86,7 +86,7 @@ pub enum SignerRequest {
 /// The purpose of a threshold protocol session.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum SessionPurpose {
     /// Generates a key (DKG).
     Ceremony { key: KeyId },
@@ -180,7 +180,7 @@ pub struct PrivateMessage {
 
 /// A signer's response to a [`SignerRequest`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "response", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", tag = "response", deny_unknown_fields)]
 pub enum SignerResponse {
     /// The response to [`SignerRequest::Status`] and [`SignerRequest::Extend`].
     Status {

@@ -35,7 +35,7 @@ events! {
     }
 
     /// A subject requested erasure, but a law requires the data to be retained.
-    pub struct ErasureDeferred = "subject.erasure-deferred" {
+    pub struct ErasureDeferred = "subject.erasure_deferred" {
         /// The subject who requested erasure.
         pub subject: SubjectId,
         /// The end of the retention period. `None` if it isn't known yet, as with five years after
@@ -50,7 +50,7 @@ events! {
 
     /// The compliance server destroyed a backup key, so older backups of personal data can't be
     /// decrypted.
-    pub struct BackupKeyDestroyed = "subject.backup-key-destroyed" {
+    pub struct BackupKeyDestroyed = "subject.backup_key_destroyed" {
         /// No backup from before this time can be decrypted, so earlier erasures are now
         /// irreversible.
         pub oldest_backup: Timestamp,
@@ -63,7 +63,7 @@ events! {
     ///
     /// This is recorded every day, whether or not any data was accessed, so that it reveals
     /// nothing.
-    pub struct AccessLogSealed = "subject.access-log-sealed" {
+    pub struct AccessLogSealed = "subject.access_log_sealed" {
         /// The end of the day, in UTC.
         pub until: Timestamp,
         /// The hash of the previous root and all of this day's access records.
@@ -80,7 +80,7 @@ named_enum! {
         /// Customer due diligence: names, documents and risk assessment.
         Identity = "identity",
         /// Messages to and from counterparty VASPs.
-        TravelRule = "travel-rule",
+        TravelRule = "travel_rule",
         /// Contact details.
         Contact = "contact",
         /// A client's keys for proofs of reserves.
@@ -112,7 +112,7 @@ pub struct DataSubjects {
 
 /// An action that the compliance server reports for recording.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
     /// Records an erasure. Idempotent.
     Erase(Erased),

@@ -58,7 +58,7 @@ def book_trades(clients):
     book_transfer = {"external_id": f"trades-{RUN}", "order_date": TODAY}
     book_transfer["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
     book_transfer["to"] = {account: str(change) for account, change in changes.items() if change > 0}
-    order = orders[book_transfer["external_id"]] = {"subject": {"book-transfer": book_transfer}}
+    order = orders[book_transfer["external_id"]] = {"subject": {"book_transfer": book_transfer}}
     proposal = custody("/proposals", order)["proposal"]
     wait_for(f"/approvals/{proposal}", "proposal", lambda proposal: proposal["state"] == "fulfilled")
     books.update(changes)

@@ -12,11 +12,11 @@ const COUNTS: [(&str, &str); 9] = [
     ("wallets", "SELECT count(*) FROM wallets"),
     ("transfers", "SELECT count(*) FROM transfers"),
     ("proposals", "SELECT count(*) FROM proposals"),
-    ("proposals-open", "SELECT count(*) FROM proposals WHERE state = 'open'"),
+    ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'open'"),
     ("deposits", "SELECT count(*) FROM deposits"),
     ("keys", "SELECT count(*) FROM keys"),
     ("signers", "SELECT count(*) FROM signers"),
-    ("freezes_active", "SELECT count(*) FROM freezes WHERE state = 'in-force'"),
+    ("freezes_active", "SELECT count(*) FROM freezes WHERE state = 'in_force'"),
 ];
 
 /// All debits and all credits of an account of the ledger, or of several.

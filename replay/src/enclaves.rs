@@ -36,7 +36,7 @@ pub struct ProvenEnclave {
 
 /// The result for one `signer.reached`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum EnclaveOutcome {
     NoProof,
     Valid(ProvenEnclave),

@@ -35,32 +35,32 @@ macro_rules! faults {
 }
 
 faults! {
-    Unreadable = 3, "unreadable-source", "a source can't be read, or an output can't be written";
-    NotThere = 4, "not-there", "what was asked for is not in the log (explain, as-of, enclaves)";
-    Malformed = 10, "malformed-entry", "an entry or its payload is malformed";
-    Altered = 11, "altered-entry", "an entry or payload was changed: a hash doesn't match";
-    Missing = 12, "missing-entry", "an entry is missing";
-    Repeated = 13, "repeated-entry", "an entry was repeated or inserted";
-    OutOfOrder = 14, "out-of-order", "entries are in the wrong order";
+    Unreadable = 3, "unreadable_source", "a source can't be read, or an output can't be written";
+    NotThere = 4, "not_there", "what was asked for is not in the log (explain, as-of, enclaves)";
+    Malformed = 10, "malformed_entry", "an entry or its payload is malformed";
+    Altered = 11, "altered_entry", "an entry or payload was changed: a hash doesn't match";
+    Missing = 12, "missing_entry", "an entry is missing";
+    Repeated = 13, "repeated_entry", "an entry was repeated or inserted";
+    OutOfOrder = 14, "out_of_order", "entries are in the wrong order";
     Truncated = 15, "truncated", "the log ends too early: it was truncated or rolled back";
-    OtherGenesis = 16, "other-genesis", "entry 1 isn't the one of --genesis";
-    OtherHead = 17, "other-head", "the log has another entry than --expect-head";
+    OtherGenesis = 16, "other_genesis", "entry 1 isn't the one of --genesis";
+    OtherHead = 17, "other_head", "the log has another entry than --expect-head";
     Forked = 18, "forked", "the log has another history than the checkpoint's witnesses saw";
-    BadCheckpoint = 19, "bad-checkpoint", "the checkpoint or policy is invalid, or belongs to another log";
+    BadCheckpoint = 19, "bad_checkpoint", "the checkpoint or policy is invalid, or belongs to another log";
     Violation = 20, "violation", "an entry breaks a custody rule";
-    UnknownVersion = 21, "unknown-version", "a newer version of this program wrote an entry";
+    UnknownVersion = 21, "unknown_version", "a newer version of this program wrote an entry";
     Unbalanced = 22, "unbalanced", "debits and credits are not equal";
-    NonceReused = 23, "nonce-reused", "a key used a nonce twice, so its signatures reveal the private key";
-    BadSignature = 24, "bad-signature", "a user's or signer's signature is invalid";
-    BadReceipt = 25, "bad-receipt", "the receipt doesn't prove its entry (receipt)";
-    BadManifest = 26, "bad-manifest", "an export's segments don't match its manifest";
-    BadReserves = 27, "bad-reserves", "a proof of reserves or a client's file is wrong (reserves)";
-    BadList = 28, "bad-list", "a sanctions list in the log isn't as its file says (lists)";
-    BadRecord = 29, "bad-record", "a disclosed record isn't one on which the log relies (records)";
+    NonceReused = 23, "nonce_reused", "a key used a nonce twice, so its signatures reveal the private key";
+    BadSignature = 24, "bad_signature", "a user's or signer's signature is invalid";
+    BadReceipt = 25, "bad_receipt", "the receipt doesn't prove its entry (receipt)";
+    BadManifest = 26, "bad_manifest", "an export's segments don't match its manifest";
+    BadReserves = 27, "bad_reserves", "a proof of reserves or a client's file is wrong (reserves)";
+    BadList = 28, "bad_list", "a sanctions list in the log isn't as its file says (lists)";
+    BadRecord = 29, "bad_record", "a disclosed record isn't one on which the log relies (records)";
     Differs = 30, "differs", "the read model differs from the log (compare)";
     Prefix = 31, "prefix", "one log is the beginning of the other (diff)";
     Diverged = 32, "diverged", "the logs differ from some entry on (diff)";
-    BadEnclave = 33, "bad-enclave", "a proof of an enclave can't be verified (enclaves)";
+    BadEnclave = 33, "bad_enclave", "a proof of an enclave can't be verified (enclaves)";
 }
 
 /// One fault of a log.

@@ -80,10 +80,10 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
             let initialized: InitializedFields = serde_json::from_str(event.fields).ok()?;
             Some(NameChange::Initialized(initialized.governance.log))
         }
-        "governance.log-rolled-back" => serde_json::from_str(event.fields)
+        "governance.log_rolled_back" => serde_json::from_str(event.fields)
             .ok()
             .map(|rolled_back| NameChange::RolledBack(Box::new(rolled_back))),
-        "governance.users-changed" => {
+        "governance.users_changed" => {
             let changed: UsersChanged = serde_json::from_str(event.fields).ok()?;
             matches!(changed.change, UserChange::ChangeLogKeys { .. })
                 .then_some(NameChange::NewKeys)

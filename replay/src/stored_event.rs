@@ -35,14 +35,14 @@ mod tests {
         let event = StoredEvent::read(br#"["wallet-1","wallet.created",{"a":["b",2]}]"#).unwrap();
         let StoredEvent { stream, kind, fields } = event;
         assert_eq!([stream, kind, fields], ["wallet-1", "wallet.created", r#"{"a":["b",2]}"#]);
-        assert!(StoredEvent::read(br#"{"create-wallet":{}}"#).is_none());
+        assert!(StoredEvent::read(br#"{"create_wallet":{}}"#).is_none());
     }
 
     #[test]
     fn commands_have_names_with_or_without_fields() {
-        let payload = br#"[{"create-wallet":{"by":"x"}},["wallet-1","wallet.created",{}]]"#;
-        assert_eq!(command_name(payload), Some("create-wallet"));
-        let payload = br#"["open-reserves",["reserves","reserves.opened",{}]]"#;
-        assert_eq!(command_name(payload), Some("open-reserves"));
+        let payload = br#"[{"create_wallet":{"by":"x"}},["wallet-1","wallet.created",{}]]"#;
+        assert_eq!(command_name(payload), Some("create_wallet"));
+        let payload = br#"["open_reserves",["reserves","reserves.opened",{}]]"#;
+        assert_eq!(command_name(payload), Some("open_reserves"));
     }
 }

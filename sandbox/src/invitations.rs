@@ -81,7 +81,7 @@ impl Desk {
     pub fn approve_keys(&self) -> anyhow::Result<()> {
         let proposals = self.initiator().try_get("/approvals?kind=users")?;
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
-            let Some(owner) = proposal["subject"]["users"]["add-key"]["user"].as_str() else {
+            let Some(owner) = proposal["subject"]["users"]["add_key"]["user"].as_str() else {
                 continue;
             };
             let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
@@ -98,7 +98,7 @@ impl Desk {
     /// error.
     fn second_decisions(&self) -> anyhow::Result<()> {
         let colleague = &self.institution.approvers[0];
-        for kind in ["screening", "hold-deposit"] {
+        for kind in ["screening", "hold_deposit"] {
             let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"))?;
             for proposal in proposals.body["items"].as_array().into_iter().flatten() {
                 let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
@@ -160,7 +160,7 @@ impl Deployment {
             "user": approvers[2].id, "roles": ["initiator", "approver", "officer"],
             "groups": ["approvers"],
         });
-        desk.change_users(&json!({ "change-rights": rights }));
+        desk.change_users(&json!({ "change_rights": rights }));
         let (transfer, proposal) = desk.ask(payment);
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);

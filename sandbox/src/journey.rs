@@ -108,7 +108,7 @@ impl Desk {
                 let body =
                     json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
-                if response.body["code"] != "approval-signature" || read() == approval_message {
+                if response.body["code"] != "approval_signature" || read() == approval_message {
                     break response;
                 }
             };
@@ -275,7 +275,7 @@ impl Desk {
         let client = self.initiator();
         let version = policy["version"].as_u64().expect("a version") + 1;
         policy["version"] = json!(version);
-        let proposal = json!({"subject": {"policy-change": policy}});
+        let proposal = json!({"subject": {"policy_change": policy}});
         let response = client.post("/proposals", &proposal).ok();
         self.approve(&text(&response, "proposal"));
         client.wait("/policy", TIMEOUT, |policy| policy["version"] == version);
@@ -363,7 +363,7 @@ impl Desk {
         let asset = hot.network.native_asset();
         let effect = RuleEffect::from(MaxBalance { asset, max, keep, low, colder });
         let wallets = [hot.wallet.parse().expect("an id")].into();
-        let id = Label::try_from("max-balance".to_owned()).expect("a label");
+        let id = Label::try_from("max_balance".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, effect });
         self.enact(json!(policy));
     }
@@ -610,7 +610,7 @@ impl Deployment {
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
         let auditor = self.desk.auditor();
         let held = |deposits: &Value| deposits["items"].get(0).cloned();
-        let deposits = auditor.wait("/deposits?state=pending-screening", TIMEOUT, |deposits| {
+        let deposits = auditor.wait("/deposits?state=pending_screening", TIMEOUT, |deposits| {
             held(deposits).is_some()
         });
         held(&deposits).expect("a deposit")
@@ -747,7 +747,7 @@ impl Deployment {
     /// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
     fn open_reserves(&self) -> Value {
         let client = self.desk.security_officer();
-        let proposal = json!({"subject": {"prove-reserves": {}}});
+        let proposal = json!({"subject": {"prove_reserves": {}}});
         let request = client.post("/proposals", &proposal).ok();
         self.desk.approve(&text(&request, "proposal"));
         let is_ready = |epoch: &&Value| epoch["state"] == "committed" && epoch["unproven"] == 0;

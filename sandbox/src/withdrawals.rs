@@ -335,14 +335,14 @@ pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count
 /// Waits until `count` transfers are signed. Returns for each the times of its authorization and
 /// its signature in the log, in microseconds.
 pub fn signings(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
-    times(strongroom, count, "transfer.attempt-authorized", &["transfer.attempt-signed"])
+    times(strongroom, count, "transfer.attempt_authorized", &["transfer.attempt_signed"])
 }
 
 /// Waits until `count` withdrawals are broadcast. Returns for each the times of its request and its broadcast in the
 /// log, in microseconds.
 pub fn broadcasts(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
     // A fast chain can confirm a transaction before the server has recorded its broadcast.
-    let ends = ["transfer.attempt-broadcast", "transfer.confirmed"];
+    let ends = ["transfer.attempt_broadcast", "transfer.confirmed"];
     times(strongroom, count, "transfer.requested", &ends)
 }
 
@@ -363,7 +363,7 @@ fn times(strongroom: &Deployment, count: usize, first: &str, ends: &[&str]) -> V
         log.read_new(|time, event| {
             if event.kind == first {
                 begun.entry(event.stream).or_insert(time);
-            } else if event.kind == "transfer.batch-formed" {
+            } else if event.kind == "transfer.batch_formed" {
                 batches.insert(event.stream);
             } else if ends.contains(&event.kind.as_str()) && !batches.contains(&event.stream) {
                 ended.entry(event.stream).or_insert(time);

@@ -2,8 +2,8 @@
 //! multiple of the time that the FROST crate needs in memory. Does the same for a key in an HSM;
 //! `signer/benches/hsm.rs` measures the HSM alone. No time limit is asserted.
 //!
-//! The measured time is that between the entries `transfer.attempt-authorized` and
-//! `transfer.attempt-signed`. It includes:
+//! The measured time is that between the entries `transfer.attempt_authorized` and
+//! `transfer.attempt_signed`. It includes:
 //! - the fsync of the first entry, but not that of the second
 //! - sending the log to the signers, who verify the entries and apply every rule again
 //! - both rounds with all checks of the signers, who write to disk before the first

@@ -187,7 +187,7 @@ pub const IDLE_S: u64 = 15 * 60;
 pub const MAX_S: u64 = 12 * 60 * 60;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Method {
     Passkey,
     /// Such a session can create a passkey, and otherwise only read.
@@ -222,7 +222,7 @@ impl Method {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Passkey => "passkey",
-            Self::RecoveryCode => "recovery-code",
+            Self::RecoveryCode => "recovery_code",
             Self::Invitation => "invitation",
         }
     }

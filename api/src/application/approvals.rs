@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
 fn about_proposals() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read-proposal",
+            "read_proposal",
             "/api/v1/approvals/{proposal}",
             |application, call: Call<ReadProposal>| async move {
                 let id: ProposalId = call.id()?;
@@ -48,7 +48,7 @@ fn about_proposals() -> Vec<Operation> {
         .says("Returns a proposal, and the text that a user signs to vote on it.", "")
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
-        post("cast-vote", "/api/v1/approvals/{proposal}", Application::cast_vote)
+        post("cast_vote", "/api/v1/approvals/{proposal}", Application::cast_vote)
             .says(
                 "Records the caller's vote on a proposal.",
                 "The caller signs the text that `GET /api/v1/approvals/{proposal}` returns with \
@@ -58,7 +58,7 @@ fn about_proposals() -> Vec<Operation> {
             .roles(&[Role::Approver])
             .under_load(LoadShedding::BeforeOthers),
         post_without_body(
-            "cancel-proposal",
+            "cancel_proposal",
             "/api/v1/approvals/{proposal}/cancel",
             Application::cancel_proposal,
         )
@@ -76,14 +76,14 @@ fn about_proposals() -> Vec<Operation> {
 /// What the compliance server passes on, because compliance officers sign in only there.
 fn for_compliance_officers() -> Vec<Operation> {
     vec![
-        post("relay-vote", "/api/v1/approvals/{proposal}/relay", Application::relay_vote)
+        post("relay_vote", "/api/v1/approvals/{proposal}/relay", Application::relay_vote)
             .says(
                 "Records a vote that a compliance officer has signed at the compliance server.",
                 "Only the compliance server can send it, and only about clearing or holding a \
                  deposit. It can't sign for an officer.",
             )
             .roles(&[Role::Compliance]),
-        post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)
+        post("relay_approval_key", "/api/v1/officer-passkeys", Application::relay_passkey)
             .says(
                 "Proposes a passkey that a compliance officer has created at the compliance server.",
                 "Only the compliance server can send it. The quorum for users decides.",
@@ -95,11 +95,11 @@ fn for_compliance_officers() -> Vec<Operation> {
 
 fn about_users_and_policies() -> Vec<Operation> {
     vec![
-        get("read-me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
+        get("read_me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
             .says("Says who the caller is, and what they may do.", "")
             .permission(Permission::callers()),
         get(
-            "read-users",
+            "read_users",
             "/api/v1/users",
             |application, _| async move { application.users().await },
         )
@@ -109,7 +109,7 @@ fn about_users_and_policies() -> Vec<Operation> {
         )
         .roles(NAME_READERS)
         .pages(&["/users", "/users/{id}"]),
-        post("tighten-policy", "/api/v1/policy/tighten", Application::tighten_policy)
+        post("tighten_policy", "/api/v1/policy/tighten", Application::tighten_policy)
             .says(
                 "Puts a stricter policy in force at once.",
                 "One officer can do this, because such a policy allows nothing that is forbidden \
@@ -120,7 +120,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             .under_load(LoadShedding::NeverRefused)
             .body_up_to(MAX_POLICY_BYTES),
         post_without_body(
-            "veto-proposal",
+            "veto_proposal",
             "/api/v1/approvals/{proposal}/veto",
             Application::veto_proposal,
         )
@@ -360,7 +360,7 @@ impl Application {
             "quorum_reached": false, "rejected": false,
         });
         let outcome = self.execute(caller, idempotency, command, response).await?;
-        let quorum_reached = outcome.has("proposal.quorum-reached");
+        let quorum_reached = outcome.has("proposal.quorum_reached");
         let rejected = outcome.has("proposal.rejected");
         Ok(views::VoteRecorded { quorum_reached, rejected, ..parse_response(outcome)? })
     }
@@ -407,7 +407,7 @@ impl Application {
         })
     }
 
-    /// Transfers have an operation of their own, `cancel-transfer`.
+    /// Transfers have an operation of their own, `cancel_transfer`.
     async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };

@@ -29,7 +29,7 @@ pub(super) fn operations() -> Vec<Operation> {
     let path = "/api/v1/approvals/bulk";
     vec![
         get_with_query(
-            "read-bulk-approval-message",
+            "read_bulk_approval_message",
             path,
             |application, call: Call<ChosenProposals>| async move {
                 let chosen = call.request.ids()?;
@@ -43,12 +43,12 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Approver])
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/bulk"]),
-        post("bulk-approve", path, Application::bulk_approve)
+        post("bulk_approve", path, Application::bulk_approve)
             .says(
                 "Records the caller's approval of several transfers and book transfers.",
                 "The caller signs the text that `GET /api/v1/approvals/bulk` returns. An approval \
                  that can't count any more is left out, and the others count. If a proposal was \
-                 closed meanwhile, the code `proposal-not-open` refuses all: read the text again, \
+                 closed meanwhile, the code `proposal_not_open` refuses all: read the text again, \
                  and sign that.",
             )
             // It needs no step-up, because it is signed with an approval key.
@@ -139,7 +139,7 @@ impl Application {
         Ok(views::BulkApprovalResult {
             approver: approver.to_string(),
             approved: as_texts(&recorded),
-            quorums_reached: as_texts(&proposals_with(&outcome, "proposal.quorum-reached")),
+            quorums_reached: as_texts(&proposals_with(&outcome, "proposal.quorum_reached")),
             left_out,
             position: outcome.position,
         })

@@ -40,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
 fn from_compliance_server() -> Vec<Operation> {
     vec![
         // It needs a step-up, because an officer can stop a client's transfers with it.
-        post("record-screening", "/api/v1/screenings", Application::record_screening)
+        post("record_screening", "/api/v1/screenings", Application::record_screening)
             .says(
                 "Records a result of the compliance server.",
                 "The compliance server must have signed it. A transfer or deposit goes on once \
@@ -49,7 +49,7 @@ fn from_compliance_server() -> Vec<Operation> {
             .roles(&[Role::Compliance])
             .step_up()
             .status(201),
-        post("record-list", "/api/v1/lists", Application::read_list)
+        post("record_list", "/api/v1/lists", Application::read_list)
             .says(
                 "Records what the compliance server read of a sanctions list.",
                 "The compliance server must have signed it. From then on, withdrawals to the \
@@ -60,7 +60,7 @@ fn from_compliance_server() -> Vec<Operation> {
             // Half of an entry of the log, because the entry contains the command and its events.
             .body_up_to(PAYLOAD_LIMIT / 2)
             .status(201),
-        post("set-client-status", "/api/v1/client-statuses", Application::set_status)
+        post("set_client_status", "/api/v1/client-statuses", Application::set_status)
             .says(
                 "Sets a client's status without a quorum.",
                 "A compliance officer can lower a client's class, or bring the review forward. The \
@@ -69,7 +69,7 @@ fn from_compliance_server() -> Vec<Operation> {
             .roles(&[Role::Compliance])
             .step_up()
             .status(201),
-        post("record-erasure", "/api/v1/erasures", Application::record_erasure)
+        post("record_erasure", "/api/v1/erasures", Application::record_erasure)
             .says(
                 "Records what the compliance server did with personal data.",
                 "The compliance server must have signed it. The log gets no personal data.",
@@ -77,7 +77,7 @@ fn from_compliance_server() -> Vec<Operation> {
             .roles(&[Role::Compliance])
             .step_up()
             .status(201),
-        post("record-attestation", "/api/v1/attestations", Application::record_attestation)
+        post("record_attestation", "/api/v1/attestations", Application::record_attestation)
             .says(
                 "Records that an observer's own nodes show the same as the log.",
                 "The observer must have signed it. The log gets only the facts that something waits for.",
@@ -86,7 +86,7 @@ fn from_compliance_server() -> Vec<Operation> {
             .body_up_to(MAX_ATTESTATION_BYTES)
             .status(201),
         post(
-            "report-unread-block",
+            "report_unread_block",
             "/api/v1/unread-blocks",
             |application, call: Call<ReportUnreadBlock>| async move {
                 application.read_block_again(call.request)
@@ -104,7 +104,7 @@ fn from_compliance_server() -> Vec<Operation> {
 
 fn about_discrepancies() -> Vec<Operation> {
     vec![
-        get("read-reconciliation", "/api/v1/reconciliation", |application, call| async move {
+        get("read_reconciliation", "/api/v1/reconciliation", |application, call| async move {
             Ok(application.reconciliation_status(&application.presenter(&call.caller).await))
         })
         .says(
@@ -114,7 +114,7 @@ fn about_discrepancies() -> Vec<Operation> {
         )
         .pages(&["/compliance/observers"]),
         post(
-            "resolve-discrepancy",
+            "resolve_discrepancy",
             "/api/v1/discrepancies/{id}/resolve",
             Application::resolve_discrepancy,
         )
@@ -173,7 +173,7 @@ struct ReadList {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RecordErasure {
-    /// One of `erase`, `defer-erasure` and `destroy-key`, with the compliance server's signature.
+    /// One of `erase`, `defer_erasure` and `destroy_key`, with the compliance server's signature.
     /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Object)]
     done: subjects::Command,

@@ -36,7 +36,7 @@ const MAX_CONTACTS: usize = 1_000;
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read-contacts", "/api/v1/contacts", |application, call| async move {
+        get("read_contacts", "/api/v1/contacts", |application, call| async move {
             application.contacts(&call.caller).await
         })
         .says(
@@ -45,18 +45,18 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(NAME_READERS)
         .list_of::<ContactView>(),
-        post("set-own-email", "/api/v1/me/email", Application::set_own_email)
+        post("set_own_email", "/api/v1/me/email", Application::set_own_email)
             .says("Sets the address at which the caller is told that something waits.", "")
             .roles(RECIPIENTS)
             .step_up()
             .without_key(),
-        post("set-contact", "/api/v1/contacts/{id}", Application::set_contact)
+        post("set_contact", "/api/v1/contacts/{id}", Application::set_contact)
             .says("Sets a user's name and e-mail address.", "A field that is left out is erased.")
             .roles(&[Role::Administrator])
             .step_up()
             .without_key(),
         post(
-            "name-invited-user",
+            "name_invited_user",
             "/api/v1/approvals/{proposal}/contact",
             Application::name_invited,
         )

@@ -30,7 +30,7 @@ const MAX_COSIGNERS: u32 = 10;
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("export-psbt", "/api/v1/transactions/{id}/psbt", Application::export_psbt)
+        get("export_psbt", "/api/v1/transactions/{id}/psbt", Application::export_psbt)
             .says(
                 "Returns the transaction that cosigners of a multisig wallet have to sign.",
                 "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
@@ -38,7 +38,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             // Signing begins with it, so an administrator may not, even if they have another role.
             .permission(Permission::changing(&[Role::Initiator])),
-        post("import-psbt", "/api/v1/transactions/{id}/psbt", Application::import_psbt)
+        post("import_psbt", "/api/v1/transactions/{id}/psbt", Application::import_psbt)
             .says("Records signatures of cosigners of a multisig wallet.", "")
             .roles(&[Role::Initiator])
             .body_up_to(MAX_PSBT_BYTES),

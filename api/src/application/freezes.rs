@@ -34,7 +34,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .step_up()
             .under_load(LoadShedding::NeverRefused)
             .status(201),
-        post("stop-transfer", "/api/v1/transactions/{id}/stop", Application::stop_transfer)
+        post("stop_transfer", "/api/v1/transactions/{id}/stop", Application::stop_transfer)
             .says(
                 "Stops a transfer for which no signer was asked to sign yet.",
                 "One officer can do this at once.",
@@ -42,7 +42,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Officer])
             .step_up()
             .under_load(LoadShedding::NeverRefused),
-        post("quarantine-key", "/api/v1/keys/{id}/quarantine", Application::quarantine_key)
+        post("quarantine_key", "/api/v1/keys/{id}/quarantine", Application::quarantine_key)
             .says(
                 "Quarantines a key: no signer uses it any more.",
                 "One officer can do this at once. Only a quorum can release the key.",
@@ -55,7 +55,7 @@ pub(super) fn operations() -> Vec<Operation> {
 
 /// What to freeze.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Freezing {
     /// All transfers from this wallet.
     Wallet(Uuid),
@@ -162,7 +162,7 @@ impl Application {
         let newest = Page::newest(SHOWN);
         let approved = Filter::equals("state", "approved");
         let (rows, _) = self.rows(caller, &TRANSFERS, approved, newest).await?;
-        let in_force = Filter::equals("state", "in-force");
+        let in_force = Filter::equals("state", "in_force");
         let (freezes, _) = self.rows(caller, &FREEZES, in_force, newest).await?;
         let waiting = rows.into_iter().map(waiting).collect::<Result<Vec<_>, _>>();
         let mut waiting = self.stop_if_corrupt(waiting)?;

@@ -19,7 +19,7 @@ use crate::{
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read-interruptions", "/api/v1/interruptions", |application, call| async move {
+        get("read_interruptions", "/api/v1/interruptions", |application, call| async move {
             Ok(application.interruptions(&application.presenter(&call.caller).await))
         })
         .says(

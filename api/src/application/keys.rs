@@ -40,7 +40,7 @@ use crate::authorization::LoadShedding;
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("request-key", "/api/v1/keys", Application::request_key)
+        post("request_key", "/api/v1/keys", Application::request_key)
             .says(
                 "Proposes a new key.",
                 "Signers generate the key when enough users have approved it.",
@@ -48,7 +48,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .step_up()
             .status(202),
-        post("record-backup", "/api/v1/keys/{id}/backups", Application::record_backup)
+        post("record_backup", "/api/v1/keys/{id}/backups", Application::record_backup)
             .says(
                 "Records the backup of a signer's share.",
                 "The signer splits its share into shards for several officers, and signs that it \
@@ -56,7 +56,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .status(201),
-        post("record-drill", "/api/v1/keys/{id}/drills", Application::record_drill)
+        post("record_drill", "/api/v1/keys/{id}/drills", Application::record_drill)
             .says(
                 "Records a successful test of a backup.",
                 "The signer restored its share from the officers' shards, and signs that it did \
@@ -64,22 +64,22 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .status(201),
-        get("read-key-proof", "/api/v1/keys/{id}/proof", |application, call| async move {
+        get("read_key_proof", "/api/v1/keys/{id}/proof", |application, call| async move {
             application.key_proof(call.id()?)
         })
         .says("Returns what the cosigners of a multisig key sign to show that they can sign.", ""),
-        post("prove-cosigner", "/api/v1/keys/{id}/proof", Application::prove_cosigner)
+        post("prove_cosigner", "/api/v1/keys/{id}/proof", Application::prove_cosigner)
             .says("Records that a cosigner of a multisig key can sign.", "")
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .status(201),
-        get("read-descriptor", "/api/v1/wallets/{id}/descriptor", |application, call| async move {
+        get("read_descriptor", "/api/v1/wallets/{id}/descriptor", |application, call| async move {
             application.descriptor(call.id()?)
         })
         .says(
             "Returns what other wallet software needs to watch or to recover a multisig wallet.",
             "",
         ),
-        post("change-key", "/api/v1/keys/{id}/changes", Application::request_change)
+        post("change_key", "/api/v1/keys/{id}/changes", Application::request_change)
             .says(
                 "Proposes to change the signers that hold a key.",
                 "The public key and the addresses stay as they are.",
@@ -88,7 +88,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .step_up()
             .status(202),
         post(
-            "quarantine-signer",
+            "quarantine_signer",
             "/api/v1/signers/{id}/quarantine",
             Application::quarantine_signer,
         )

@@ -28,7 +28,7 @@ const MAX_WAIT_S: u64 = 20;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read-events",
+            "read_events",
             "/api/v1/events",
             |application, call: Call<Feed>| async move {
                 let Feed { limit, after, wait_s } = call.request;
@@ -41,12 +41,12 @@ pub(super) fn operations() -> Vec<Operation> {
              you get each entry once, and miss none.",
         )
         .roles(LOG_READERS),
-        get("read-log-head", "/api/v1/log/head", |application, _| async move {
+        get("read_log_head", "/api/v1/log/head", |application, _| async move {
             Ok(application.log_head())
         })
         .says("Returns the number and the hash of the log's newest entry.", "")
         .roles(&Role::ALL),
-        get("read-log-checkpoint", "/api/v1/log/checkpoint", |application, call| async move {
+        get("read_log_checkpoint", "/api/v1/log/checkpoint", |application, call| async move {
             application.checkpoint_view(&application.presenter(&call.caller).await)
         })
         .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")

@@ -19,7 +19,7 @@ use super::{Application, Operation, operation::get, views};
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read-failures", "/api/v1/failures", |application, _| async move {
+        get("read_failures", "/api/v1/failures", |application, _| async move {
             Ok(application.failures())
         })
         .says("Returns refused commands and requests.", "")

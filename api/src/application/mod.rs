@@ -203,7 +203,7 @@ impl Application {
         let outcome = self.bus().execute(request).await;
         self.metrics().command(outcome.as_ref().err().map(|error| match error {
             CommandError::Refused(refusal) => refusal.code.id(),
-            CommandError::KeyReused { .. } => "idempotency-key-reused",
+            CommandError::KeyReused { .. } => "idempotency_key_reused",
             CommandError::Conflict { .. } => "conflict",
             CommandError::Unavailable { .. } => "unavailable",
             CommandError::Corrupt { .. } => "corrupt",

@@ -33,7 +33,7 @@ use crate::reasons;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "export-offline-session",
+            "export_offline_session",
             "/api/v1/signers/{id}/offline-session",
             Application::offline_session_medium,
         )
@@ -43,7 +43,7 @@ pub(super) fn operations() -> Vec<Operation> {
                  `/api/v1/events` returns. `strongroom airgap export` writes both to a medium.",
         ),
         post(
-            "import-offline-session",
+            "import_offline_session",
             "/api/v1/offline-sessions",
             Application::record_offline_session,
         )

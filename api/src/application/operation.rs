@@ -67,7 +67,7 @@ impl DocumentedType {
 
 #[derive(Clone)]
 pub struct Operation {
-    /// A verb and a noun, in kebab-case. Service accounts' scopes use it.
+    /// A verb and a noun, in `snake_case`. Service accounts' scopes use it.
     pub name: &'static str,
     pub method: &'static str,
     pub path: &'static str,

@@ -40,7 +40,7 @@ impl Application {
         caller: &Caller,
         needs_names: bool,
     ) -> ReasonPresenter {
-        let has_names = needs_names && self.authorization().permits(caller, "read-users");
+        let has_names = needs_names && self.authorization().permits(caller, "read_users");
         let user_names = if has_names { self.names().await } else { Names::new() };
         let tokens = self.bus().read(State::tokens);
         ReasonPresenter { application: self.clone(), caller: caller.clone(), tokens, user_names }
@@ -90,12 +90,12 @@ impl ReasonPresenter {
             |operation: &str| self.application.authorization().permits(&self.caller, operation);
         let may_read_client = |client: Option<ClientId>| {
             let allowed = self.caller.clients.as_ref();
-            may("read-accounts")
+            may("read_accounts")
                 && allowed.is_none_or(|allowed| client.is_some_and(|id| allowed.contains(&id)))
         };
         match entity {
-            LabelTarget::Wallet(_) => may("read-wallets"),
-            LabelTarget::Signer(_) => may("read-signers"),
+            LabelTarget::Wallet(_) => may("read_wallets"),
+            LabelTarget::Signer(_) => may("read_signers"),
             LabelTarget::Client(client) => may_read_client(Some(client)),
             LabelTarget::Account(account) => may_read_client(self.application.client_of(account)),
         }

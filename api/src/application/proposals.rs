@@ -1,4 +1,4 @@
-//! Opens proposals: questions that a quorum decides. Each kind has a permission of its own, such as `propose-unfreeze`.
+//! Opens proposals: questions that a quorum decides. Each kind has a permission of its own, such as `propose_unfreeze`.
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
                  for transfers that are stuck have routes of their own. A book transfer whose external ID was \
-                 used is refused with the code `id-taken`, and the response names its proposal.",
+                 used is refused with the code `id_taken`, and the response names its proposal.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -47,7 +47,7 @@ pub(super) fn operations() -> Vec<Operation> {
 
 /// These kinds have routes of their own, because the server adds something to the request.
 const WITH_OWN_ROUTES: [&str; 5] =
-    ["transfer", "key-ceremony", "change-key", "raise-max-fee", "cancel-on-chain"];
+    ["transfer", "key_ceremony", "change_key", "raise_max_fee", "cancel_on_chain"];
 
 /// The kinds that [`Application::open_proposal`] opens.
 pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
@@ -66,7 +66,7 @@ fn permission_name(body: &[u8]) -> Result<String, Failure> {
         let reason = format!("a proposal of the kind `{name}` has a route of its own");
         return Err(Failure::Malformed(reason));
     }
-    Ok(format!("propose-{name}"))
+    Ok(format!("propose_{name}"))
 }
 
 impl Application {

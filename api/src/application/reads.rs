@@ -21,7 +21,7 @@ use super::{
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read-balances", "/api/v1/balances", |application, _| async move {
+        get("read_balances", "/api/v1/balances", |application, _| async move {
             application.balances().await
         })
         .says(

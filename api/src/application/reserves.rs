@@ -15,7 +15,7 @@ use super::{Application, Call, Failure, Operation, operation::post, views};
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("seal-reserves", "/api/v1/reserves/seal", Application::seal_reserves)
+        post("seal_reserves", "/api/v1/reserves/seal", Application::seal_reserves)
             .says(
                 "Seals a proof of reserves.",
                 "Its totals are final then. `strongroom-server reserves export` writes the files for \
@@ -23,11 +23,11 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::Officer])
             .step_up(),
-        post("abort-reserves", "/api/v1/reserves/abort", Application::abort_reserves)
+        post("abort_reserves", "/api/v1/reserves/abort", Application::abort_reserves)
             .says("Gives up a proof of reserves.", "")
             .roles(&[Role::Initiator, Role::Officer])
             .step_up(),
-        post("remark-reserves", "/api/v1/reserves/remarks", Application::remark_reserves)
+        post("remark_reserves", "/api/v1/reserves/remarks", Application::remark_reserves)
             .says(
                 "Records what came of a sealed proof of reserves.",
                 "An officer or initiator says that clients were given their files. An auditor or \

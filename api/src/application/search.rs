@@ -13,7 +13,7 @@ use super::{
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "search-custody",
+            "search_custody",
             "/api/v1/search",
             |application, call: Call<LookFor>| async move {
                 application.search(&call.caller, &call.request).await

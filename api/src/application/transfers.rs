@@ -33,19 +33,19 @@ use crate::{
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("request-transfer", "/api/v1/transactions", Application::request_transfer)
+        post("request_transfer", "/api/v1/transactions", Application::request_transfer)
             .says(
                 "Requests a transfer.",
                 "If the policy forbids it, the response names the rule. If not, users can approve \
                  the transfer. Signers sign it when enough users have done so. An `external_id` that \
-                 was used is refused with the code `id-taken`, and the response names its transfer.",
+                 was used is refused with the code `id_taken`, and the response names its transfer.",
             )
             .roles(&[Role::Initiator])
             .step_up()
             .for_one_client()
             .status(202),
         post(
-            "preview-transfer",
+            "preview_transfer",
             "/api/v1/transactions/preview",
             |application, call: Call<RequestTransaction>| async move {
                 application.preview_transfer(&call.caller, call.request).await
@@ -60,7 +60,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .without_key()
         .pages(&["/withdrawals/new"]),
         post_without_body(
-            "report-signing",
+            "report_signing",
             "/api/v1/transactions/{id}/sign",
             Application::report_signing,
         )
@@ -72,7 +72,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .permission(Permission::reading(READERS).for_one_client())
         .without_key(),
         post(
-            "propose-recovery-action",
+            "propose_recovery_action",
             "/api/v1/transactions/{id}/recovery-actions",
             Application::propose_recovery_action,
         )
@@ -84,7 +84,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .step_up()
         .status(202),
         post_without_body(
-            "cancel-transfer",
+            "cancel_transfer",
             "/api/v1/transactions/{id}/cancel",
             Application::cancel_transfer,
         )
@@ -291,7 +291,7 @@ impl Application {
             )
         })?;
         let user = caller.user;
-        let command = if row.text("state") == "awaiting-approval" {
+        let command = if row.text("state") == "awaiting_approval" {
             Command::CancelProposal { proposal, user }
         } else {
             Command::CancelTransfer { transfer: id, user }
@@ -305,7 +305,7 @@ impl Application {
         let id: TransferId = call.id()?;
         let row = self.transfer(&call.caller, id).await?;
         let state = row.text("state").to_owned();
-        if ["pending-screening", "awaiting-approval"].contains(&state.as_str()) {
+        if ["pending_screening", "awaiting_approval"].contains(&state.as_str()) {
             let reason = reasons::signing_before_approval();
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
@@ -385,7 +385,7 @@ fn check_relayed(intent: &Intent) -> Result<(), Failure> {
 
 /// What to do about a transfer that is stuck.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum RecoveryAction {
     /// Let the network take more for the transfer.
     RaiseMaxFee {
@@ -427,7 +427,7 @@ impl From<ExcludedBy> for ForeignTransaction {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ProposeRecoveryAction {
-    /// What to do: an object with `raise-max-fee` or `cancel-on-chain`.
+    /// What to do: an object with `raise_max_fee` or `cancel_on_chain`.
     action: RecoveryAction,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,

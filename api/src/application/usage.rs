@@ -15,7 +15,7 @@ use super::{Application, Call, Failure, Operation, operation::get_with_query, vi
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read-limits",
+            "read_limits",
             "/api/v1/limits",
             |application, call: Call<ReadLimits>| async move {
                 application.limits_used(call.request.client)

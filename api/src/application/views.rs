@@ -850,7 +850,7 @@ views! {
         position: u64 = row.position,
         /// Messages with the same lane are sent in their order.
         lane: String = row.lane,
-        /// Whether the message was delivered: `waiting`, `delivered` or `given-up`.
+        /// Whether the message was delivered: `waiting`, `delivered` or `given_up`.
         state: String = row.delivery.name().to_owned(),
         /// How often the server tried to send the message.
         attempts: u32 = row.attempts,

@@ -33,7 +33,7 @@ use crate::reasons;
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("open-account", "/api/v1/accounts", Application::open_account)
+        post("open_account", "/api/v1/accounts", Application::open_account)
             .says(
                 "Opens an account for a client.",
                 "An account says what the institution owes a client in one asset.",
@@ -42,7 +42,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .for_one_client()
             .pages(&["/clients/new"])
             .status(201),
-        post("request-name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
+        post("request_name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
             .says(
                 "Asks the institution who the client of an account is.",
                 "A regulator or auditor can do this. The request is recorded in the log. The log \
@@ -50,7 +50,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Auditor, Role::Regulator])
             .status(201),
-        post("create-wallet", "/api/v1/wallets", Application::create_wallet)
+        post("create_wallet", "/api/v1/wallets", Application::create_wallet)
             .says(
                 "Creates a wallet.",
                 "A wallet is one key on one blockchain, with all of its addresses.",
@@ -58,12 +58,12 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator])
             .step_up()
             .status(201),
-        post("derive-address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
+        post("derive_address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
             .says("Creates an address at which a client can deposit.", "")
             .roles(&[Role::Initiator])
             .for_one_client()
             .status(201),
-        post("move-channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
+        post("move_channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
             .says(
                 "Opens or closes a payment channel of the wallet's own node.",
                 "The policy names the nodes to which it may open channels, and limits what they \
@@ -72,11 +72,11 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
             .step_up()
             .status(202),
-        get("read-node", "/api/v1/wallets/{id}/node", |application, call| async move {
+        get("read_node", "/api/v1/wallets/{id}/node", |application, call| async move {
             application.liquidity(call.id()?).await.map(views::NodeLiquidity::from)
         })
         .says("Returns what the wallet's own node can pay and receive.", ""),
-        post("change-label", "/api/v1/labels", Application::change_label)
+        post("change_label", "/api/v1/labels", Application::change_label)
             .says(
                 "Gives a wallet, a signer, a client or an account a label.",
                 "If a wallet or a signer has one already, a quorum must approve another: use \

@@ -20,7 +20,7 @@ const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administr
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get(
-            "read-alerts",
+            "read_alerts",
             "/api/v1/alerts",
             |application, call| async move { Ok(application.alerts(&application.presenter(&call.caller).await)) },
         )
@@ -30,7 +30,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .pages(&["/security"])
         .list_of::<views::Alert>(),
         get(
-            "read-webhooks",
+            "read_webhooks",
             "/api/v1/webhooks",
             |application, _| async move { application.webhooks() },
         )
@@ -41,7 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(WEBHOOK_READERS)
         .list_of::<views::Webhook>(),
         get_with_query(
-            "read-webhook-messages",
+            "read_webhook_messages",
             "/api/v1/webhooks/{id}/messages",
             |application, call: Call<MessageFilter>| async move {
                 application.webhook_messages(&call)
@@ -57,7 +57,7 @@ pub(super) fn operations() -> Vec<Operation> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct MessageFilter {
-    /// Returns only messages that are `waiting`, `delivered` or `given-up`.
+    /// Returns only messages that are `waiting`, `delivered` or `given_up`.
     #[param(value_type = Option<String>)]
     state: Option<Delivery>,
     /// The maximum number of messages to return: 1 to 500. Default: 100.

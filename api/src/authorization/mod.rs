@@ -58,7 +58,7 @@ pub const OPERATORS: &[Role] = &[
 const STRICT_ROLES: [Role; 2] = [Role::Administrator, Role::Regulator];
 
 /// The operation that returns log entries, which can be public.
-const READ_ENTRIES: &str = "read-entry-bundle";
+const READ_ENTRIES: &str = "read_entry_bundle";
 
 /// The section `[authorization]` of `strongroom.toml`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
@@ -212,7 +212,7 @@ impl Authorization {
             return true;
         }
         if permission.who == Who::AnyKind {
-            let prefix = format!("{operation}-");
+            let prefix = format!("{operation}_");
             let mut kinds = self.permissions.keys().filter(|name| name.starts_with(&prefix));
             return kinds.any(|kind| self.permits(caller, kind));
         }

@@ -115,7 +115,7 @@ fn every_operation_has_one_name_and_every_route_one_operation() {
     assert_eq!(names.len(), TABLE.len());
     let mut routes = BTreeSet::new();
     for operation in TABLE.iter() {
-        assert!(operation.name.split('-').all(|word| !word.is_empty()), "{operation:?}");
+        assert!(operation.name.split('_').all(|word| !word.is_empty()), "{operation:?}");
         for route in &operation.routes {
             assert!(routes.insert(route), "{route:?} has two operations");
         }
@@ -145,9 +145,9 @@ fn documented_routes_and_operations_match_each_other() {
 fn without_a_passkey_users_only_read_whatever_their_roles() {
     let authorization = by_default();
     // These concern only the guest's own session and passkeys.
-    let own = ["end-session", "end-sessions", "step-up", "enroll", "add-passkey"];
+    let own = ["end_session", "end_sessions", "step_up", "enroll", "add_passkey"];
     // The last one needs a step-up. The others change nothing.
-    let harmless = ["ask-graphql", "report-signing", "replace-recovery-codes"];
+    let harmless = ["ask_graphql", "report_signing", "replace_recovery_codes"];
     for role in Role::ALL {
         let guest = caller(Credential::Guest, [role]);
         for operation in TABLE.iter() {
@@ -158,7 +158,7 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
             let may = authorization.permits(&guest, name);
             assert!(is_allowed || authorization.is_public(name) || !may, "{role:?}: {name}");
         }
-        assert!(authorization.permits(&guest, "read-governance"), "{role:?}");
+        assert!(authorization.permits(&guest, "read_governance"), "{role:?}");
     }
     let officer = caller(Credential::Guest, [Role::Officer]);
     let refused = authorization.require(&officer, "freeze");
@@ -172,10 +172,10 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
     for operation in TABLE.iter() {
         let may = authorization.permits(&without_roles, operation.name);
         let is_public = authorization.is_public(operation.name);
-        let asks_who_they_are = ["read-me", "ask-graphql"].contains(&operation.name);
+        let asks_who_they_are = ["read_me", "ask_graphql"].contains(&operation.name);
         // In a session, users may also do what concerns the session itself.
         let own_endings = ["session", "sessions", "passkey", "up", "codes"];
-        let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("-{word}")));
+        let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("_{word}")));
         let own = own && !operation.name.contains("offline") || operation.name == "enroll";
         assert_eq!(may, is_public || asks_who_they_are || own, "{}", operation.name);
     }
@@ -213,39 +213,39 @@ fn another_role_gives_a_strict_one_nothing() {
 fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
     let authorization = by_default();
     let not_stepped_up = caller(session(None), [Role::Initiator]);
-    let refused = authorization.require(&not_stepped_up, "request-transfer").unwrap_err();
+    let refused = authorization.require(&not_stepped_up, "request_transfer").unwrap_err();
     assert_eq!(refused, Failure::StepUpNeeded);
     let stepped_up = caller(session(Some(NOW)), [Role::Initiator]);
-    authorization.require(&stepped_up, "request-transfer").unwrap();
+    authorization.require(&stepped_up, "request_transfer").unwrap();
     let too_late = Caller { at: NOW.plus_seconds(STEP_UP_S), ..stepped_up };
-    assert!(!authorization.permits(&too_late, "request-transfer"));
+    assert!(!authorization.permits(&too_late, "request_transfer"));
     // Stepping up would not help, so the caller isn't asked to.
-    let refused = authorization.require(&not_stepped_up, "cast-vote");
+    let refused = authorization.require(&not_stepped_up, "cast_vote");
     assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
     let restricted_tokens =
         with_settings(Settings { tokens_skip_step_up: false, ..Settings::default() });
     let by_token = caller(token(), [Role::Initiator]);
-    assert!(!restricted_tokens.permits(&by_token, "request-transfer"));
-    assert!(restricted_tokens.permits(&by_token, "read-accounts"));
+    assert!(!restricted_tokens.permits(&by_token, "request_transfer"));
+    assert!(restricted_tokens.permits(&by_token, "read_accounts"));
 }
 
 #[test]
 fn a_service_accounts_scopes_only_restrict_its_roles() {
     let authorization = by_default();
-    let scoped = caller(service_account(&["read-accounts", "cast-vote"]), [Role::Initiator]);
+    let scoped = caller(service_account(&["read_accounts", "cast_vote"]), [Role::Initiator]);
     let may = |name| authorization.permits(&scoped, name);
-    assert!(may("read-accounts"));
-    assert!(!may("read-transfers") && !may("request-transfer"));
-    assert!(!may("cast-vote"), "scopes give no initiator the right to vote");
+    assert!(may("read_accounts"));
+    assert!(!may("read_transfers") && !may("request_transfer"));
+    assert!(!may("cast_vote"), "scopes give no initiator the right to vote");
 }
 
 #[test]
 fn each_kind_of_proposal_is_a_scope_of_its_own() {
     let authorization = by_default();
-    let scoped = caller(service_account(&["propose-unfreeze"]), [Role::Initiator]);
+    let scoped = caller(service_account(&["propose_unfreeze"]), [Role::Initiator]);
     let may = |name| authorization.permits(&scoped, name);
-    assert!(may("propose") && may("propose-unfreeze") && !may("propose-users"));
-    for scope in ["propose", "propose-screening", "read-accounts"] {
+    assert!(may("propose") && may("propose_unfreeze") && !may("propose_users"));
+    for scope in ["propose", "propose_screening", "read_accounts"] {
         let scoped = caller(service_account(&[scope]), [Role::Initiator]);
         assert!(!authorization.permits(&scoped, "propose"), "{scope}");
     }
@@ -266,21 +266,21 @@ fn a_credential_for_one_client_reaches_few_operations() {
         }
     }
     let expected = [
-        "ask-graphql",
-        "cancel-transfer",
-        "derive-address",
-        "open-account",
-        "preview-transfer",
-        "read-account",
-        "read-accounts",
-        "read-deposits",
-        "read-me",
-        "read-postings",
-        "read-transfer",
-        "read-transfers",
-        "report-signing",
-        "request-transfer",
-        "search-custody",
+        "ask_graphql",
+        "cancel_transfer",
+        "derive_address",
+        "open_account",
+        "preview_transfer",
+        "read_account",
+        "read_accounts",
+        "read_deposits",
+        "read_me",
+        "read_postings",
+        "read_transfer",
+        "read_transfers",
+        "report_signing",
+        "request_transfer",
+        "search_custody",
     ];
     assert_eq!(reached, BTreeSet::from(expected));
 }

@@ -50,7 +50,7 @@ fn follow<'a>(
 ) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
     let application = context.data::<Application>()?;
     let caller = context.data::<Caller>()?;
-    let permitted = application.authorization().require(caller, "read-events");
+    let permitted = application.authorization().require(caller, "read_events");
     permitted.map_err(|failure| error(&failure))?;
     let after = context.args.get("after").map_or(Ok(0), |after| after.u64())?;
     let sign_in = Arc::clone(context.data::<Arc<SignIn>>()?);
@@ -62,7 +62,7 @@ fn follow<'a>(
         let presented = presented.clone();
         async move {
             let caller = sign_in.by_token(&presented).await?;
-            application.authorization().require(&caller, "read-events")
+            application.authorization().require(&caller, "read_events")
         }
     };
     let events = application.follow(after, may_read).map_err(|failure| error(&failure))?;

@@ -193,13 +193,13 @@ mod tests {
     #[test]
     fn golden_values_fit_their_schemas() {
         for (name, command, pointer) in [
-            ("PolicyDocument", "propose", "/subject/policy-change"),
-            ("PolicyDocument", "tighten-policy", "/policy"),
-            ("ClientStatus", "set-client-status", "/status"),
-            ("ApprovalEvidence", "cast-vote", "/evidence"),
+            ("PolicyDocument", "propose", "/subject/policy_change"),
+            ("PolicyDocument", "tighten_policy", "/policy"),
+            ("ClientStatus", "set_client_status", "/status"),
+            ("ApprovalEvidence", "cast_vote", "/evidence"),
             ("ApprovalKey", "initialize", "/governance/users/1/approval_keys/0"),
             ("Witnessing", "initialize", "/governance/witnessing"),
-            ("KeyChange", "request-key-change", "/change"),
+            ("KeyChange", "request_key_change", "/change"),
         ] {
             let golden = read_from_domain(&format!("tests/golden/{command}.json"));
             let value = golden[command].pointer(pointer).expect(name);

@@ -24,7 +24,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("BulkApprove.proposals", PROPOSAL_IDS),
     ("BulkApprovalResult.approved", PROPOSAL_IDS),
     ("BulkApprovalResult.quorums_reached", PROPOSAL_IDS),
-    ("LeftOutProposal.code", "proposal-not-open"),
+    ("LeftOutProposal.code", "proposal_not_open"),
     ("BulkApprovalMessage.proposals", PROPOSAL_IDS),
     ("RelayVote.key", PUBLIC_KEY),
     ("RelayPasskey.key", PUBLIC_KEY),
@@ -42,7 +42,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("MoveChannel.max_fee", "10000"),
     ("MoveChannel.with", NODE),
     ("NewCosigner.key", COSIGNER),
-    ("ProblemDocument.type", "/problems/refused/destination-allowlist"),
+    ("ProblemDocument.type", "/problems/refused/destination_allowlist"),
     ("Reason.params", r#"{"available":1,"threshold":2}"#),
     ("RecordBackup", BACKUP),
     ("RecordDrill", DRILL),
@@ -50,13 +50,13 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("RequestedCall.values", r#"{"least":"80000000000000000000"}"#),
     (
         "RecordScreening.result",
-        r#"{"about":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"},"check":"travel-rule"}"#,
+        r#"{"about":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"},"check":"travel_rule"}"#,
     ),
     ("ScreeningRecorded.about", "transfer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("ScreeningRecorded.verdict", "clear"),
-    ("ScreeningRecorded.check", "travel-rule"),
+    ("ScreeningRecorded.check", "travel_rule"),
     ("ReadList.read", r#"{"list":"ofac-sdn","entries":18000,"added":[],"removed":[],"rest":0}"#),
-    ("RecordErasure.done", r#"{"destroy-key":{"oldest_backup":"2026-12-13T00:00:00.000000Z"}}"#),
+    ("RecordErasure.done", r#"{"destroy_key":{"oldest_backup":"2026-12-13T00:00:00.000000Z"}}"#),
     (
         "RecordAttestation.attestation",
         r#"{"facts":[{"deposit":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}],"signed":{"service_account":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e10","at":"2026-01-31T12:00:00.000000Z","signature":"e5564300c360ac72"}}"#,
@@ -70,7 +70,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("WalletDescriptor.deposit", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/0/*))#x7lsdy3g"),
     ("Webhook.origin", "https://erp.example.com"),
     ("WebhookMessage.state", "delivered"),
-    ("cancel-on-chain", "{}"),
+    ("cancel_on_chain", "{}"),
     ("account_statement.response", "position,number,account,asset,time,received,paid,fee,…"),
     ("account_statement.from", "2026-01-01"),
     ("account_statement.to", "2026-01-31"),
@@ -131,7 +131,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("passkey", r#"{"publicKey":{"challenge":"8Yt0cWqVhZ3m"}}"#),
     (
         "payload",
-        r#"[{"finalize-transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.finalized",{}]]"#,
+        r#"[{"finalize_transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.finalized",{}]]"#,
     ),
     ("user", ID),
     ("place", "1"),
@@ -146,7 +146,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("role", "officer"),
     ("roles", r#"["initiator"]"#),
     ("root", "n4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg="),
-    ("scopes", r#"["read-accounts"]"#),
+    ("scopes", r#"["read_accounts"]"#),
     ("session", "0193a5b0-7d3e"),
     ("since", "2026-01-31T12:00:00Z"),
     ("CosignerMessage.message", "Strongroom proof of possession, version 1\n…"),
@@ -212,8 +212,8 @@ fn add_kinds_of_proposals(document: &mut Value) {
     let examples: Map<String, Value> = serde_json::from_str(PROPOSALS).unwrap_or_default();
     let kinds = examples.into_iter().map(|(kind, example)| {
         let mut question = match kind.as_str() {
-            "policy-change" => reference("PolicyDocument"),
-            "book-transfer" => reference("ProposedBookTransfer"),
+            "policy_change" => reference("PolicyDocument"),
+            "book_transfer" => reference("ProposedBookTransfer"),
             _ => json!({ "type": "object" }),
         };
         question["examples"] = json!([example]);

@@ -18,7 +18,7 @@ use crate::{
 /// An operation, and where callers find it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OperationRoutes {
-    /// A verb and a noun, in kebab-case. Service accounts' scopes use it.
+    /// A verb and a noun, in `snake_case`. Service accounts' scopes use it.
     pub name: &'static str,
     pub permission: Permission,
     /// Methods and paths. Empty for a kind of proposal: all have the route of `propose`.
@@ -43,7 +43,7 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
         OperationRoutes { name: operation.name, permission: operation.permission, routes }
     });
     let proposals = application::proposal_kinds().map(|kind| OperationRoutes {
-        name: format!("propose-{}", kind.name).leak(),
+        name: format!("propose_{}", kind.name).leak(),
         permission: Permission::changing(kind.initiator_roles).after_step_up(),
         routes: Vec::new(),
     });
@@ -70,21 +70,21 @@ type Other = (&'static str, Permission, &'static [(&'static str, &'static str)])
 /// The operations that aren't rows of [`OPERATIONS`].
 static OTHERS: &[Other] = &[
     // These say nothing about custody: checkpoints and tiles are only hashes.
-    ("read-health", PUBLIC.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
-    ("read-readiness", PUBLIC, &[("GET", "/readyz")]),
-    ("read-openapi", PUBLIC, &[("GET", "/api/v1/openapi.json")]),
+    ("read_health", PUBLIC.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
+    ("read_readiness", PUBLIC, &[("GET", "/readyz")]),
+    ("read_openapi", PUBLIC, &[("GET", "/api/v1/openapi.json")]),
     (
-        "open-page",
+        "open_page",
         PUBLIC.under_load(LoadShedding::BeforeOthers),
         &[("GET", "/sign-in"), ("GET", "/enroll"), ("GET", "/static/{name}")],
     ),
     // It responds to nothing before `connection_init` brings a token.
-    ("open-graphql-socket", PUBLIC, &[("GET", "/graphql")]),
-    ("read-checkpoint-note", PUBLIC, &[("GET", "/checkpoint")]),
-    ("read-tile", PUBLIC, &[("GET", "/tile/{level}/{*index}")]),
+    ("open_graphql_socket", PUBLIC, &[("GET", "/graphql")]),
+    ("read_checkpoint_note", PUBLIC, &[("GET", "/checkpoint")]),
+    ("read_tile", PUBLIC, &[("GET", "/tile/{level}/{*index}")]),
     // The caller isn't known yet.
     (
-        "sign-in",
+        "sign_in",
         PUBLIC.under_load(LoadShedding::BeforeOthers),
         &[
             ("POST", "/api/v1/sign-in/passkey"),
@@ -96,37 +96,37 @@ static OTHERS: &[Other] = &[
     // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,
     // because a user who signed in with a recovery code has no passkey yet, and
     // `sign_in/enrollment.rs` the invitation.
-    ("read-session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
-    ("end-session", SESSION, &[("DELETE", "/api/v1/session")]),
+    ("read_session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
+    ("end_session", SESSION, &[("DELETE", "/api/v1/session")]),
     (
-        "step-up",
+        "step_up",
         SESSION.under_load(LoadShedding::BeforeOthers),
         &[("POST", "/api/v1/session/step-up"), ("POST", "/api/v1/session/step-up/finish")],
     ),
-    ("read-sessions", SESSION, &[("GET", "/api/v1/sessions")]),
+    ("read_sessions", SESSION, &[("GET", "/api/v1/sessions")]),
     (
-        "end-sessions",
+        "end_sessions",
         SESSION,
         &[("DELETE", "/api/v1/sessions"), ("DELETE", "/api/v1/sessions/{id}")],
     ),
     ("enroll", SESSION, &[("POST", "/api/v1/enrollment"), ("POST", "/api/v1/enrollment/finish")]),
     (
-        "add-passkey",
+        "add_passkey",
         SESSION,
         &[("GET", "/passkey"), ("POST", "/api/v1/passkeys"), ("POST", "/api/v1/passkeys/finish")],
     ),
-    ("replace-recovery-codes", SESSION, &[("POST", "/api/v1/recovery-codes")]),
+    ("replace_recovery_codes", SESSION, &[("POST", "/api/v1/recovery-codes")]),
     // Each GraphQL field calls a route, whose operation is checked, too.
-    ("ask-graphql", Permission::callers(), &[("POST", "/graphql")]),
+    ("ask_graphql", Permission::callers(), &[("POST", "/graphql")]),
     // The log.
     (
-        "read-entry-bundle",
+        "read_entry_bundle",
         Permission::reading(&[Role::Auditor, Role::Regulator]),
         &[("GET", "/tile/entries/{*index}")],
     ),
-    ("read-witness-policy", ALL_ROLES, &[("GET", "/api/v1/log/policy")]),
+    ("read_witness_policy", ALL_ROLES, &[("GET", "/api/v1/log/policy")]),
     (
-        "read-receipt",
+        "read_receipt",
         READER,
         &[
             ("GET", "/api/v1/receipts/{position}"),
@@ -137,10 +137,10 @@ static OTHERS: &[Other] = &[
         ],
     ),
     // Projections, and the pages that show them.
-    ("read-accounts", READER.for_one_client(), &[("GET", "/clients")]),
-    ("read-account", READER.for_one_client(), &[("GET", "/clients/{id}")]),
+    ("read_accounts", READER.for_one_client(), &[("GET", "/clients")]),
+    ("read_account", READER.for_one_client(), &[("GET", "/clients/{id}")]),
     (
-        "read-postings",
+        "read_postings",
         READER.for_one_client(),
         &[
             ("GET", "/api/v1/accounts/{id}/statement"),
@@ -148,32 +148,32 @@ static OTHERS: &[Other] = &[
             ("GET", "/clients/{id}/statement"),
         ],
     ),
-    ("read-wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
-    ("read-wallet", READER, &[("GET", "/wallets/{id}")]),
-    ("read-deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
-    ("read-keys", READER, &[("GET", "/security/drills"), ("GET", "/security/offline-sessions")]),
-    ("read-key", READER, &[]),
+    ("read_wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
+    ("read_wallet", READER, &[("GET", "/wallets/{id}")]),
+    ("read_deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
+    ("read_keys", READER, &[("GET", "/security/drills"), ("GET", "/security/offline-sessions")]),
+    ("read_key", READER, &[]),
     (
-        "read-transfers",
+        "read_transfers",
         READER.for_one_client(),
         &[("GET", "/withdrawals"), ("GET", "/destinations")],
     ),
-    ("read-transfer", READER.for_one_client(), &[("GET", "/withdrawals/{id}")]),
-    ("read-proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
-    ("read-queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
-    ("read-refusals", READER, &[]),
-    ("read-freezes", READER, &[]),
+    ("read_transfer", READER.for_one_client(), &[("GET", "/withdrawals/{id}")]),
+    ("read_proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
+    ("read_queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
+    ("read_refusals", READER, &[]),
+    ("read_freezes", READER, &[]),
     (
-        "read-screenings",
+        "read_screenings",
         READER,
         &[("GET", "/compliance/screenings"), ("GET", "/compliance/client-statuses/new")],
     ),
-    ("read-prices", READER, &[]),
-    ("read-discrepancies", READER, &[]),
-    ("read-reserves", READER, &[("GET", "/compliance/reserves")]),
-    ("read-name-requests", READER, &[]),
+    ("read_prices", READER, &[]),
+    ("read_discrepancies", READER, &[]),
+    ("read_reserves", READER, &[("GET", "/compliance/reserves")]),
+    ("read_name_requests", READER, &[]),
     (
-        "read-controls",
+        "read_controls",
         READER,
         &[
             ("GET", "/api/v1/controls"),
@@ -183,12 +183,12 @@ static OTHERS: &[Other] = &[
             ("GET", "/compliance/report"),
         ],
     ),
-    ("read-governance", ALL_ROLES, &[]),
-    ("read-policy", ALL_ROLES, &[("GET", "/policy"), ("GET", "/policy/change")]),
-    ("read-signers", ALL_ROLES, &[]),
+    ("read_governance", ALL_ROLES, &[]),
+    ("read_policy", ALL_ROLES, &[("GET", "/policy"), ("GET", "/policy/change")]),
+    ("read_signers", ALL_ROLES, &[]),
     // A webhook has an id of its own, and so has each message.
     (
-        "resend-webhook",
+        "resend_webhook",
         Permission::changing(&[Role::Administrator]),
         &[("POST", "/api/v1/webhooks/{id}/messages/{message}/resend")],
     ),

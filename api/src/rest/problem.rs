@@ -37,11 +37,11 @@ pub struct ProblemDocument {
     /// If the request was refused: the specific check that failed, with the values that it saw.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<views::Reason>,
-    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id-taken`: the
+    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id_taken`: the
     /// transfer that has used the external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
-    /// With the code `id-taken`: the proposal that has used the book transfer's external ID.
+    /// With the code `id_taken`: the proposal that has used the book transfer's external ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
 }
@@ -80,8 +80,8 @@ impl ProblemDocument {
             Failure::AlreadyProposed { refusal, proposal } => {
                 Self { proposal: Some(proposal.to_string()), ..refused(refusal) }
             }
-            Failure::Address(_) => with_code("address-invalid", S::UNPROCESSABLE_ENTITY),
-            Failure::KeyReused => with_code("idempotency-key-reused", S::UNPROCESSABLE_ENTITY),
+            Failure::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
+            Failure::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
             Failure::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
             Failure::KeyMissing => {
                 new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)
@@ -175,7 +175,7 @@ mod tests {
     fn the_four_kinds_are_never_mixed() {
         let text = || "reason".to_owned();
         for (failure, status, kind) in [
-            (Failure::Address(text()), 422, "/problems/refused/address-invalid"),
+            (Failure::Address(text()), 422, "/problems/refused/address_invalid"),
             (Failure::Conflict(text()), 409, "/problems/conflict"),
             (Failure::Unavailable(text()), 503, "/problems/unavailable"),
             (Failure::Corrupt(text()), 500, "/problems/corrupt"),

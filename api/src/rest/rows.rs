@@ -104,7 +104,7 @@ fn describe(operation: &Operation) -> Value {
         }));
     }
     // GraphQL's fields have this name, and those of queries need no verb.
-    let id = operation.name.strip_prefix("read-").unwrap_or(operation.name).replace('-', "_");
+    let id = operation.name.strip_prefix("read_").unwrap_or(operation.name);
     let mut described = json!({
         "operationId": id,
         "tags": [tag],

@@ -49,7 +49,7 @@ struct SessionView {
     session: String,
     /// The user who signed in.
     user: String,
-    /// How the user signed in: `passkey`, `recovery-code` or `invitation`.
+    /// How the user signed in: `passkey`, `recovery_code` or `invitation`.
     method: &'static str,
     /// Requests that change something send this text in the header `X-CSRF-Token`. Only the session that
     /// asks gets its own.

@@ -64,7 +64,7 @@ pub struct GateDeposit {
 /// The state of an instruction: the response to `POST /orders`, whose body is the signed
 /// instruction, and to `GET /orders/{id}`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum InstructionProgress {
     /// The gate has never received this instruction.
     Unknown,
@@ -94,7 +94,7 @@ pub enum InstructionProgress {
 
 /// Why the gate couldn't execute an instruction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum InstructionFailure {
     /// The instruction's deadline has passed, so it will never take effect.
     Expired,

@@ -30,7 +30,7 @@ pub struct GateInstruction {
 /// on-chain fee.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum GateAction {
     /// Pays an invoice (BOLT 11).
     Pay { invoice: String, max_fee: Amount },

@@ -24,7 +24,7 @@ use super::{require_schema, within};
 
 /// `policy.examples.toml`.
 #[derive(Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) struct Examples {
     schema: u32,
     /// How many users are in each group.
@@ -35,7 +35,7 @@ pub(crate) struct Examples {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct Example {
     name: String,
     asset: Asset,
@@ -70,20 +70,20 @@ struct Example {
     #[serde(default)]
     needs: Vec<String>,
     delay: Option<TimeSpan>,
-    /// What compliance must clear first, such as `travel-rule`.
+    /// What compliance must clear first, such as `travel_rule`.
     #[serde(default)]
     checks: BTreeSet<ScreeningCheck>,
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct Earlier {
     ago: TimeSpan,
     amount: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 enum Expected {
     Allowed,
     Refused,

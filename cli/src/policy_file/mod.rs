@@ -27,7 +27,7 @@ const SCHEMA: u32 = 1;
 
 /// `policy.toml`.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct PolicyText {
     schema: u32,
     proposals_stay_open: TimeSpan,
@@ -56,7 +56,7 @@ struct PolicyText {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct TokenText {
     /// Standard and contract, such as `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`.
     id: TokenId,
@@ -69,7 +69,7 @@ struct TokenText {
 
 /// Amounts are in whole units of the network's native asset.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct GasStationText {
     account: AccountId,
     max_fee: String,
@@ -78,7 +78,7 @@ struct GasStationText {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct PricesText {
     /// The price source's public key (Ed25519), in hex.
     key: Bytes,
@@ -88,14 +88,14 @@ struct PricesText {
 
 /// For offline signers.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct OfflineSessionsText {
     max_age: TimeSpan,
     transfers_stay_open: TimeSpan,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct ComplianceText {
     lists: ListsText,
     #[serde(with = "KeepText")]
@@ -112,7 +112,7 @@ struct Travel(#[serde(with = "TravelText")] TravelRules);
 
 /// Messages to counterparty VASPs.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "TravelRules", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(remote = "TravelRules", rename_all = "snake_case", deny_unknown_fields)]
 struct TravelText {
     proof_days: u16,
     #[serde(default)]
@@ -124,7 +124,7 @@ struct TravelText {
 
 /// How many years after a client left.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "KeepYears", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(remote = "KeepYears", rename_all = "snake_case", deny_unknown_fields)]
 struct KeepText {
     identity: u8,
     travel_rule: u8,
@@ -133,14 +133,14 @@ struct KeepText {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct ClientsText {
     classes: Vec<Label>,
     server_admits_for: Option<TimeSpan>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct ListsText {
     need: BTreeSet<Label>,
     max_age: TimeSpan,
@@ -180,7 +180,7 @@ impl ComplianceText {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct DestinationText {
     label: Label,
     network: Network,
@@ -219,7 +219,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         .map(|(network, text)| Ok((network, gas_station(network, text)?)));
     let tokens = file.tokens.into_iter().map(|(asset, text)| Ok((asset, token(asset, text)?)));
     let book_transfers =
-        file.book_transfers.iter().map(|text| within("`book-transfers`", text.parse()));
+        file.book_transfers.iter().map(|text| within("`book_transfers`", text.parse()));
     let mut policy = Policy {
         version,
         destinations: file.destinations.into_iter().map(destination).collect::<Result<_>>()?,
@@ -265,7 +265,7 @@ fn token(asset: Asset, text: TokenText) -> Result<Token> {
     let id = strongroom_chains::parse_token(asset.network(), &id);
     let id = within(format!("the token {asset}"), id)?;
     let min_sweep = parse_amount(&min_sweep, decimals);
-    let min_sweep = within(format!("`min-sweep` of the token {asset}"), min_sweep)?;
+    let min_sweep = within(format!("`min_sweep` of the token {asset}"), min_sweep)?;
     Ok(Token { id, decimals, min_sweep, closed })
 }
 

@@ -75,7 +75,7 @@ fn a_policy_in_euros_has_no_values_in_dollars() {
 
 #[test]
 fn the_allowlist_can_admit_any_address_under_a_limit() {
-    let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
+    let policy = "schema = 1\nproposals_stay_open = \"24h\"\n\
                   [[destination]]\nlabel = \"any-payee\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
                   [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
                   velocity = { window = \"24h\", per = \"wallet\", max = \"0.5 bitcoin/btc\" }\n";
@@ -87,7 +87,7 @@ fn the_allowlist_can_admit_any_address_under_a_limit() {
 }
 
 fn with_contracts() -> String {
-    format!("schema = 1\nproposals-stay-open = \"24h\"\n{WELL_KNOWN}")
+    format!("schema = 1\nproposals_stay_open = \"24h\"\n{WELL_KNOWN}")
 }
 
 #[test]
@@ -126,14 +126,14 @@ fn an_example_can_call_a_function() {
 }
 
 /// A policy file with only a rule for observers.
-const OBSERVED: &str = "schema = 1\nproposals-stay-open = \"24h\"\n\
+const OBSERVED: &str = "schema = 1\nproposals_stay_open = \"24h\"\n\
                         [[rule]]\nid = \"observed\"\ncleared = { check = \"observers:2\" }\n";
 
 #[test]
 fn a_rule_for_observers_needs_no_max_age() {
     let policy = read(OBSERVED, 1).unwrap();
     let text = write(&policy).unwrap();
-    assert!(text.contains("observers:2") && !text.contains("max-age"), "{text}");
+    assert!(text.contains("observers:2") && !text.contains("max_age"), "{text}");
     assert_eq!(read(&text, 1).unwrap(), policy);
 }
 
@@ -151,7 +151,7 @@ fn a_rule_for_observers_names_no_clients_or_destinations() {
 
 #[test]
 fn errors_say_what_is_wrong_and_what_would_be_right() {
-    let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
+    let head = "schema = 1\nproposals_stay_open = \"24h\"\n";
     for (rule, hint) in [
         ("permit = true", "no `id`"),
         ("id = \"a\"", "exactly one effect"),
@@ -160,13 +160,13 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
         ("id = \"a\"\ndelay = \"1.5h\"", "not a duration"),
         ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
-        ("id = \"a\"\nmax-fee = { max = \"10.00 usd\" }", "not an amount of an asset"),
+        ("id = \"a\"\nmax_fee = { max = \"10.00 usd\" }", "not an amount of an asset"),
         (
             "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", max = \"0.000000001 litecoin/ltc\" }",
             "at most 8 decimal places",
         ),
         (
-            "id = \"a\"\ntiers = { tiers = [{ up-to = \"1\", require = [] }] }",
+            "id = \"a\"\ntiers = { tiers = [{ up_to = \"1\", require = [] }] }",
             "exactly one of `asset",
         ),
     ] {

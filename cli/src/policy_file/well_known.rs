@@ -49,7 +49,7 @@ mod tests {
     /// The details are its contract and its decimals.
     #[test]
     fn a_well_known_token_with_other_details_is_found() {
-        let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
+        let head = "schema = 1\nproposals_stay_open = \"24h\"\n";
         let policy = read(&format!("{head}{WELL_KNOWN}"), 1).unwrap();
         assert!(policy.tokens.0.len() > 3);
         assert_eq!(imitations(&policy).unwrap(), []);

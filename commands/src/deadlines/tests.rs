@@ -43,5 +43,5 @@ fn a_short_period_has_no_reminder_in_its_last_minute() {
 fn a_reminder_keeps_its_id() {
     let ids: Vec<_> = reminders(&period(0, 600)).iter().map(Reminder::id).collect();
     let id = "00000000-0000-0000-0000-000000000007";
-    assert_eq!(ids, [format!("time-lock-{id}-half"), format!("time-lock-{id}-nine-tenths")]);
+    assert_eq!(ids, [format!("time-lock-{id}-half"), format!("time-lock-{id}-nine_tenths")]);
 }

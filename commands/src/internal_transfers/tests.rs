@@ -88,7 +88,7 @@ fn running_low() -> State {
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
     let max_balance = MaxBalance { asset: UTXOS, max, keep, low, colder: NEW };
     let mut policy = policy_for(Vec::new(), []);
-    policy.rules.push(rule("max-balance", max_balance));
+    policy.rules.push(rule("max_balance", max_balance));
     let account = AccountId(Uuid::from_u128(8));
     let max_fee = Amount::new(1_000);
     policy

@@ -1,4 +1,4 @@
-//! Moves funds between hot, warm and cold wallets. A wallet's `max-balance` rule has three amounts: if it has more than `max`,
+//! Moves funds between hot, warm and cold wallets. A wallet's `max_balance` rule has three amounts: if it has more than `max`,
 //! the server sends what is above `keep` to its colder wallet. If it has less than `low`, the server asks the colder
 //! wallet's quorum for a refill up to `keep`.
 

@@ -50,7 +50,7 @@ strongroom_domain::define_reasons! {
         next "Wait for lower fees, or propose the rotation again with a higher `max_fee`";
     daily_fee_budget_low(left: AssetAmount, total: AssetAmount) =
         "only {left} is left of the daily fee budget of {total}",
-        next "Wait for the next day (UTC), or propose a policy with a higher `per-day`";
+        next "Wait for the next day (UTC), or propose a policy with a higher `per_day`";
     gas_station_max_fee_too_low(max_fee: AssetAmount) =
         "an internal transfer currently costs more than the gas station's max fee of {max_fee}",
         next "Wait for lower fees, or propose a policy that raises it";

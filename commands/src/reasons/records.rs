@@ -39,7 +39,7 @@ strongroom_domain::define_reasons! {
     awaiting_observers(cause: Reason) =
         "{cause}",
         next "If this persists, contact the observers' operators, or check the chain yourself and \
-         propose `confirm-on-chain`";
+         propose `confirm_on_chain`";
     compliance_decision_needed(cause: Reason) =
         "{cause}",
         next "Review the case in the compliance console";

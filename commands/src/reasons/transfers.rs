@@ -52,7 +52,7 @@ strongroom_domain::define_reasons! {
     transfer_too_large(cause: Reason) =
         "{cause}",
         next "Cancel it and request several smaller withdrawals, or add the network under \
-         `gas-station` in the policy so that small UTXOs are consolidated";
+         `gas_station` in the policy so that small UTXOs are consolidated";
     allowance_would_fail(cause: Reason) =
         "the token would reject the allowance: {cause}",
         next "Contact the token's issuer, who may have paused it. The server retries \

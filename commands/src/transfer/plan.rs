@@ -30,7 +30,7 @@ const fn is_multisig(key: &ActiveKey) -> bool {
     matches!(key.plan.protocol.scheme(), KeyScheme::Multisig)
 }
 
-/// Whether the job `internal-transfers` would ask for the same internal transfer of a token again if this one failed. It doesn't if the node says
+/// Whether the job `internal_transfers` would ask for the same internal transfer of a token again if this one failed. It doesn't if the node says
 /// that the contract rejects the internal transfer, or if fees have risen above the max fee.
 fn would_be_repeated(
     request: &TransferRequest,
@@ -232,14 +232,14 @@ impl Transfers {
             {
                 (reasons::gas_funding_blocked(reason), Role::Initiator)
             }
-            // The job `internal-transfers` doesn't simulate internal transfers, so it would ask for the same one again.
+            // The job `internal_transfers` doesn't simulate internal transfers, so it would ask for the same one again.
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
                 (reasons::internal_transfer_would_fail(reason), Role::Officer)
             }
             PlanError::WouldFail(reason) | PlanError::AboveMaxFee(reason) if would_be_repeated => {
                 (reasons::token_sweep_blocked(reason), Role::Officer)
             }
-            // The job `internal-transfers` asks for another one that is worth the new fees and doesn't fail.
+            // The job `internal_transfers` asks for another one that is worth the new fees and doesn't fail.
             PlanError::WouldFail(reason)
             | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason) => {

@@ -50,7 +50,7 @@ pub struct RequestTransaction {
     #[schema(value_type = Option<String>, example = "10000")]
     pub max_fee: Option<Amount>,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
-    /// names under `gas-station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
+    /// names under `gas_station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub fee_account: Option<AccountId>,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
@@ -76,7 +76,7 @@ pub struct RequestedCall {
 pub struct OpenProposal {
     /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
     /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `max_fee`.
-    /// The server also fills in the `content` of `confirm-on-chain`.
+    /// The server also fills in the `content` of `confirm_on_chain`.
     #[schema(value_type = Object)]
     pub subject: Subject,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.

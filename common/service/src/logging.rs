@@ -17,7 +17,7 @@ pub struct Logging {
 
 /// The format of log messages.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum LogFormat {
     #[default]
     Text,

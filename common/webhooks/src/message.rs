@@ -41,7 +41,7 @@ pub struct NewMessage {
 /// A message that isn't about an event of the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Announcement {
-    /// Letters, digits and hyphens. A message with a known id isn't sent again.
+    /// Letters, digits, `-` and `_`. A message with a known id isn't sent again.
     pub id: String,
     /// Such as `reminder.proposal-expires`.
     pub kind: String,

@@ -14,7 +14,7 @@ use strongroom_worker::StepError;
 use super::{Queue, message::NewMessage};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Delivery {
     Waiting,
     /// The receiver responded with a status 2xx.
@@ -61,7 +61,7 @@ impl Delivery {
         match self {
             Self::Waiting => "waiting",
             Self::Delivered => "delivered",
-            Self::GivenUp => "given-up",
+            Self::GivenUp => "given_up",
         }
     }
 
@@ -315,7 +315,7 @@ impl Outbox {
     pub fn queue_status(&self, webhook: &str) -> Result<QueueStatus, OutboxError> {
         let figures = "SELECT coalesce((SELECT cursor FROM webhooks WHERE id = ?1), 0),
             (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'waiting'),
-            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'given-up')";
+            (SELECT count(*) FROM messages WHERE webhook = ?1 AND delivery = 'given_up')";
         let db = self.db();
         let queue_status = db.query_row(figures, [webhook], |row| {
             let cursor = read_unsigned(row, 0)?;

@@ -177,7 +177,7 @@ function passkey() {
   on(form, "Waiting for your device …", async ({ label }) => {
     const { user, existing, proposes } = form.dataset;
     key ??= await makeApprovalKey(label, JSON.parse(existing));
-    const change = { "add-key": { user, key } };
+    const change = { "add_key": { user, key } };
     $("#key").replaceChildren(...key.webauthn.key.match(/.{1,4}/g).map((four) => Object.assign(document.createElement("span"), { textContent: four })));
     $("#made").hidden = false;
     const proposal = { subject: { users: change } };

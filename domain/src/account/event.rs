@@ -39,7 +39,7 @@ events! {
     }
 
     /// Part of the balance was reserved for a transfer.
-    pub struct HoldPlaced = "account.hold-placed" {
+    pub struct HoldPlaced = "account.hold_placed" {
         /// The transfer that the hold is for.
         pub transfer: TransferId,
         /// The transfer's amount plus its max fee. A token transfer has a separate hold for the max
@@ -48,7 +48,7 @@ events! {
     }
 
     /// A hold was increased, because the transfer's max fee was raised.
-    pub struct HoldRaised = "account.hold-raised" {
+    pub struct HoldRaised = "account.hold_raised" {
         /// The transfer that the hold is for.
         pub transfer: TransferId,
         /// The hold's new total, including the raised max fee.
@@ -56,7 +56,7 @@ events! {
     }
 
     /// The transfer confirmed. Its actual cost was debited, and the rest of the hold was released.
-    pub struct HoldPosted = "account.hold-posted" {
+    pub struct HoldPosted = "account.hold_posted" {
         /// The transfer that the hold was for.
         pub transfer: TransferId,
         /// The account's asset, in which the entries are denominated.
@@ -66,13 +66,13 @@ events! {
     }
 
     /// The transfer ended without a payment, so its whole hold was released.
-    pub struct HoldVoided = "account.hold-voided" {
+    pub struct HoldVoided = "account.hold_voided" {
         /// The transfer that the hold was for.
         pub transfer: TransferId,
     }
 
     /// A supervisor requested the client's name. The institution responds outside the log.
-    pub struct NameRequested = "account.name-requested" {
+    pub struct NameRequested = "account.name_requested" {
         /// The user who made the request.
         pub user: UserId,
         /// The justification, such as a case number. Must not contain personal data, because the
@@ -83,7 +83,7 @@ events! {
 
 /// Why funds moved without a hold.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Cause {
     /// The deposit was credited, or a reorg reverted it.
     Deposit(DepositId),
@@ -120,7 +120,7 @@ pub struct JournalEntry {
 /// Each variant gives its accounting type in parentheses. There, *asset* has its accounting
 /// meaning: something that we own or are owed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum LedgerAccount {
     /// What we owe a client (a liability).
     Client(AccountId),
@@ -139,7 +139,7 @@ pub enum LedgerAccount {
 
 /// What a [`JournalEntry`] is for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Purpose {
     /// A confirmed deposit was credited.
     Deposit,

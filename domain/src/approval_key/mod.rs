@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 ///
 /// The private key can be in a file, an HSM or a WebAuthn authenticator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ApprovalKey {
     /// Ed25519 over the approval message itself (RFC 8032).
     Ed25519 {
@@ -48,7 +48,7 @@ pub enum ApprovalKey {
 /// The signature that proves a user's vote on a proposal. It covers the approval message that the
 /// user read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum VoteEvidence {
     /// A signature by an Ed25519 or P-256 key over the approval message itself.
     Signature {

@@ -41,7 +41,7 @@ use ed25519_dalek::{Signature, VerifyingKey};
 
 /// An approver's decision on a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Vote {
     /// In favor of the proposal.
     Approve,

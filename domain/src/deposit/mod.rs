@@ -54,7 +54,7 @@ events! {
     }
 
     /// The deposit has enough confirmations and is pending compliance screening.
-    pub struct QueuedForScreening = "deposit.queued-for-screening" {
+    pub struct QueuedForScreening = "deposit.queued_for_screening" {
         /// The number of blocks from the deposit's block to the tip, inclusive.
         pub confirmations: u32,
     }
@@ -85,7 +85,7 @@ events! {
     }
 
     /// A reverted deposit was found in a block again.
-    pub struct SeenAgain = "deposit.seen-again" {
+    pub struct SeenAgain = "deposit.seen_again" {
         /// The deposit as it appears in the new block. A re-executed contract can pay a different
         /// amount or recipient.
         pub seen: DepositSeen,
@@ -107,7 +107,7 @@ pub const MAX_SOURCE_ADDRESSES: usize = 256;
 
 /// How a deposit's funds reached the address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum DepositOrigin {
     /// An ordinary transaction.
     Payment,
@@ -248,7 +248,7 @@ impl Deposit {
         match self {
             Self::Unknown => "unknown",
             Self::Confirming(_) => "confirming",
-            Self::PendingScreening { .. } => "pending-screening",
+            Self::PendingScreening { .. } => "pending_screening",
             Self::Credited(_) | Self::Finalized => "credited",
             Self::Reverted(_) => "reverted",
         }

@@ -40,7 +40,7 @@ events! {
 
 /// The set of payments that a freeze blocks.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FreezeScope {
     /// All payments from this wallet.
     Wallet(WalletId),

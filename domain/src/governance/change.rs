@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A change to the governance configuration. Despite the name, it also covers service accounts,
 /// quorums and the settings of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum UserChange {
     /// Enrolls a new user.
     Enroll(User),
@@ -92,17 +92,17 @@ impl UserChange {
         match self {
             Self::Enroll(_) => "enroll",
             Self::Remove { .. } => "remove",
-            Self::ChangeRights { .. } => "change-rights",
-            Self::AddKey { .. } => "add-key",
-            Self::RemoveKey { .. } => "remove-key",
+            Self::ChangeRights { .. } => "change_rights",
+            Self::AddKey { .. } => "add_key",
+            Self::RemoveKey { .. } => "remove_key",
             Self::Invite { .. } => "invite",
-            Self::EnrollServiceAccount(_) => "enroll-service-account",
-            Self::RemoveServiceAccount { .. } => "remove-service-account",
-            Self::ChangeQuorums(_) => "change-quorums",
-            Self::ChangeWitnesses(_) => "change-witnesses",
-            Self::ChangeBuilds { .. } => "change-builds",
-            Self::ChangeLogKeys { .. } => "change-log-keys",
-            Self::ChangeProtocolVersion { .. } => "change-protocol-version",
+            Self::EnrollServiceAccount(_) => "enroll_service_account",
+            Self::RemoveServiceAccount { .. } => "remove_service_account",
+            Self::ChangeQuorums(_) => "change_quorums",
+            Self::ChangeWitnesses(_) => "change_witnesses",
+            Self::ChangeBuilds { .. } => "change_builds",
+            Self::ChangeLogKeys { .. } => "change_log_keys",
+            Self::ChangeProtocolVersion { .. } => "change_protocol_version",
         }
     }
 

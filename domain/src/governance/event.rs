@@ -19,7 +19,7 @@ events! {
     }
 
     /// A new policy took effect: a quorum approved it and no security officer vetoed it.
-    pub struct PolicyChanged = "governance.policy-changed" {
+    pub struct PolicyChanged = "governance.policy_changed" {
         /// The proposal that the quorum approved.
         pub proposal: ProposalId,
         /// The new policy. The cooling-off period of the destinations that it adds starts with this
@@ -28,7 +28,7 @@ events! {
     }
 
     /// A security officer put a stricter policy in force, which needs no quorum.
-    pub struct PolicyTightened = "governance.policy-tightened" {
+    pub struct PolicyTightened = "governance.policy_tightened" {
         /// The security officer.
         pub user: UserId,
         /// The new policy, which allows nothing that the previous one did not.
@@ -36,7 +36,7 @@ events! {
     }
 
     /// A quorum changed users, service accounts, quorums or the settings of the log.
-    pub struct UsersChanged = "governance.users-changed" {
+    pub struct UsersChanged = "governance.users_changed" {
         /// The proposal that the quorum approved.
         pub proposal: ProposalId,
         /// The change that took effect.
@@ -44,7 +44,7 @@ events! {
     }
 
     /// A quorum enrolled or retired a signer.
-    pub struct SignersChanged = "governance.signers-changed" {
+    pub struct SignersChanged = "governance.signers_changed" {
         /// The proposal that the quorum approved.
         pub proposal: ProposalId,
         /// The change that took effect.
@@ -55,7 +55,7 @@ events! {
     ///
     /// This struct is also the rollback certificate: `strongroom-signer rollback` reads it as JSON,
     /// and the log continues with an event that contains the same bytes.
-    pub struct LogRolledBack = "governance.log-rolled-back" {
+    pub struct LogRolledBack = "governance.log_rolled_back" {
         /// Where the log continues, and what it abandons.
         pub rollback: Rollback,
         /// Signatures from approvers who together meet the quorum for policy changes.

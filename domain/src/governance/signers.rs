@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// A change to the set of enrolled signers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum SignerChange {
     /// Enrolls a signer, which may then hold keys. A connected signer also becomes a witness.
     Enroll(Enrollment),
@@ -25,8 +25,8 @@ impl SignerChange {
     /// Returns the kebab-case name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Enroll(_) => "enroll-signer",
-            Self::Retire { .. } => "retire-signer",
+            Self::Enroll(_) => "enroll_signer",
+            Self::Retire { .. } => "retire_signer",
         }
     }
 

@@ -98,7 +98,7 @@ named_enum! {
         /// but can't release anything.
         Officer = "officer",
         /// Requests key ceremonies and takes part in them.
-        KeyCustodian = "key-custodian",
+        KeyCustodian = "key_custodian",
         /// A compliance officer, who decides screening checks that need manual review and proposes
         /// policies. On a service account, marks a compliance server.
         Compliance = "compliance",

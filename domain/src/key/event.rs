@@ -16,7 +16,7 @@ events! {
     KeyEvent:
 
     /// A user requested a new key, pending a quorum's approval.
-    pub struct CeremonyRequested = "key.ceremony-requested" {
+    pub struct CeremonyRequested = "key.ceremony_requested" {
         /// The key to generate.
         pub plan: CeremonyPlan,
         /// For a multisig key, the outside cosigners in addition to the plan's participants.
@@ -28,11 +28,11 @@ events! {
     }
 
     /// The quorum approved the ceremony, so signers may begin.
-    pub struct CeremonyApproved = "key.ceremony-approved" {}
+    pub struct CeremonyApproved = "key.ceremony_approved" {}
 
     /// A participant broadcast its message for one round. Broadcasts go through the log so that all
     /// participants receive the same message, which prevents equivocation.
-    pub struct RoundPublished = "key.round-published" {
+    pub struct RoundPublished = "key.round_published" {
         /// The participant that sent the message.
         pub signer: SignerId,
         /// The epoch being generated: 1 for a new key, and higher for a change of shares.
@@ -77,7 +77,7 @@ events! {
 
     /// One cosigner of a multisig key proved possession. Each is recorded separately, because the
     /// others may take days.
-    pub struct CosignerProven = "key.cosigner-proven" {
+    pub struct CosignerProven = "key.cosigner_proven" {
         /// The key's current epoch.
         pub epoch: u32,
         /// The cosigner's 1-based position in the key's descriptor.
@@ -94,7 +94,7 @@ events! {
     }
 
     /// The ceremony failed, or its proposal was not approved. The key will never exist.
-    pub struct CeremonyFailed = "key.ceremony-failed" {
+    pub struct CeremonyFailed = "key.ceremony_failed" {
         /// Why no key was generated.
         pub reason: Reason,
     }
@@ -124,7 +124,7 @@ events! {
 
     /// A user requested a refresh or reshare, pending a quorum's approval. The public key stays the
     /// same.
-    pub struct ChangeRequested = "key.change-requested" {
+    pub struct ChangeRequested = "key.change_requested" {
         /// The participants to drop or add.
         pub change: KeyChange,
         /// The epoch of the new shares. Each retry gets a new one.
@@ -136,14 +136,14 @@ events! {
     }
 
     /// The quorum approved the change, so signers may begin.
-    pub struct ChangeApproved = "key.change-approved" {
+    pub struct ChangeApproved = "key.change_approved" {
         /// The epoch of the new shares.
         pub epoch: u32,
     }
 
     /// A run of the change failed, so it restarts under a new epoch. Nothing from the failed run
     /// can be reused.
-    pub struct ChangeRetried = "key.change-retried" {
+    pub struct ChangeRetried = "key.change_retried" {
         /// The epoch of the new shares.
         pub epoch: u32,
         /// The helpers for this run, which may differ from the previous run's. See
@@ -154,7 +154,7 @@ events! {
     }
 
     /// A participant has stored its share of the new epoch durably.
-    pub struct EpochConfirmed = "key.epoch-confirmed" {
+    pub struct EpochConfirmed = "key.epoch_confirmed" {
         /// The confirming participant.
         pub signer: SignerId,
         /// The epoch of the new share.
@@ -170,7 +170,7 @@ events! {
 
     /// All participants confirmed their new shares. From now on, only those shares are used to
     /// sign.
-    pub struct EpochAdvanced = "key.epoch-advanced" {
+    pub struct EpochAdvanced = "key.epoch_advanced" {
         /// The epoch that is now in use.
         pub epoch: u32,
         /// The new participants, by 1-based protocol index.
@@ -180,7 +180,7 @@ events! {
     }
 
     /// The change failed, so the old shares stay in use.
-    pub struct ChangeFailed = "key.change-failed" {
+    pub struct ChangeFailed = "key.change_failed" {
         /// The abandoned epoch, which is never used.
         pub epoch: u32,
         /// Why the change was abandoned.
@@ -188,7 +188,7 @@ events! {
     }
 
     /// A participant split its share into backup shards, one for each officer.
-    pub struct BackedUp = "key.backed-up" {
+    pub struct BackedUp = "key.backed_up" {
         /// The participant whose share was backed up.
         pub signer: SignerId,
         /// The epoch of the share.
@@ -208,7 +208,7 @@ events! {
     }
 
     /// Officers proved in a recovery drill that their shards restore the share.
-    pub struct RecoveryDrilled = "key.recovery-drilled" {
+    pub struct RecoveryDrilled = "key.recovery_drilled" {
         /// The participant whose backup was tested.
         pub signer: SignerId,
         /// The epoch of the share.

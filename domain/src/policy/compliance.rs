@@ -39,7 +39,7 @@ pub struct ComplianceRules {
 }
 
 /// How Travel Rule messages are exchanged with counterparty VASPs. Policy rules with the
-/// `travel-rule` and `ownership` checks determine which transfers need one.
+/// `travel_rule` and `ownership` checks determine which transfers need one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TravelRules {

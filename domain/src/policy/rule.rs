@@ -57,7 +57,7 @@ pub struct Scope {
 /// The amount or value above which a rule applies.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Threshold {
     /// An amount in base units. The rule doesn't apply to other assets.
     Amount { asset: Asset, units: Amount },

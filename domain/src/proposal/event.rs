@@ -51,7 +51,7 @@ events! {
     }
 
     /// An approver cast a signed vote against. The proposal stays open unless [`Rejected`] follows.
-    pub struct RejectionRecorded = "proposal.rejection-recorded" {
+    pub struct RejectionRecorded = "proposal.rejection_recorded" {
         /// The user who voted.
         pub approver: UserId,
         /// The approval key that signed the vote.
@@ -64,7 +64,7 @@ events! {
     }
 
     /// The approvals reached every required quorum.
-    pub struct QuorumReached = "proposal.quorum-reached" {
+    pub struct QuorumReached = "proposal.quorum_reached" {
         /// The users whose approvals counted.
         pub approvers: BTreeSet<UserId>,
     }

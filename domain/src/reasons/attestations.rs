@@ -27,7 +27,7 @@ crate::define_reasons! {
     deposit_from_unrecorded_transfer() =
         "the deposit comes from one of the institution's own addresses, but the log has no such \
          transfer",
-        next "Have compliance officers investigate it, and propose `confirm-on-chain` if it is \
+        next "Have compliance officers investigate it, and propose `confirm_on_chain` if it is \
               legitimate";
     reserves_require_observers() =
         "only observers can attest the balances in a proof of reserves";
@@ -49,7 +49,7 @@ crate::define_reasons! {
         "there are no client liabilities to prove reserves for";
     reserves_not_scheduled() =
         "the policy has no schedule for proofs of reserves",
-        next "Propose `prove-reserves` to start one";
+        next "Propose `prove_reserves` to start one";
     reserves_not_due(due_at: Timestamp) =
         "the next proof of reserves is not due until {due_at}";
     reserves_in_progress() =

@@ -24,5 +24,5 @@ crate::define_reasons! {
          {account}";
     book_transfers_disabled() =
         "book transfers are disabled, because the policy names no approvers for them",
-        next "Add `book-transfers` to the policy";
+        next "Add `book_transfers` to the policy";
 }

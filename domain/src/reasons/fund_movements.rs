@@ -7,7 +7,7 @@ crate::define_reasons! {
         "an internal transfer has no order, so it can't have an external ID";
     gas_station_not_configured(network: Network) =
         "the policy has no gas station for {network}",
-        next "Add one under `gas-station` in the policy";
+        next "Add one under `gas_station` in the policy";
     internal_transfer_outside_policy() =
         "policy rules can't be evaluated for an internal transfer";
     internal_transfer_rotation_mismatch() =

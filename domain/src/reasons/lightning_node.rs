@@ -5,10 +5,10 @@ use crate::{AccountId, Address, WalletId, Network, reason::AssetAmount};
 crate::define_reasons! {
     lightning_node_not_configured(network: Network) =
         "the policy has no Lightning node for {network}",
-        next "Add `node` to the network's `gas-station` in the policy";
+        next "Add `node` to the network's `gas_station` in the policy";
     lightning_max_balance_missing(wallet: WalletId) =
         "the policy sets no max balance for the Lightning wallet {wallet}",
-        next "Add a `max-balance` rule for it";
+        next "Add a `max_balance` rule for it";
     lightning_omnibus_owner_invalid(account: AccountId) =
         "the wallet's first address receives refills, so it must belong to the institution",
         next "Create an address for account {account} before any other";
@@ -30,5 +30,5 @@ crate::define_reasons! {
         "the amount must be above zero to open a channel, and zero to close one";
     channel_peer_not_allowed(peer: &Address, network: Network) =
         "the policy doesn't allow channels to {peer} on {network}",
-        next "Add the peer to the network's `gas-station` in the policy";
+        next "Add the peer to the network's `gas_station` in the policy";
 }

@@ -46,7 +46,7 @@ crate::define_reasons! {
         "compliance officers can clear a single transfer or deposit, but not an address";
     manual_screening_of_observers() =
         "a screening proposal can't replace observers' attestations",
-        next "Propose `confirm-on-chain` instead";
+        next "Propose `confirm_on_chain` instead";
     sanctions_not_overridable() =
         "the sanctions check of a destination can't be overridden";
     deposit_sources_not_sanctioned() =

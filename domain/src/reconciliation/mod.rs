@@ -31,7 +31,7 @@ events! {
     ReconciliationEvent:
 
     /// The server found a record that disagrees with the log.
-    pub struct DiscrepancyFound = "reconciliation.discrepancy-found" {
+    pub struct DiscrepancyFound = "reconciliation.discrepancy_found" {
         /// The id of the new discrepancy.
         pub discrepancy: DiscrepancyId,
         /// The record and both values.
@@ -41,7 +41,7 @@ events! {
     }
 
     /// A user closed a discrepancy with an explanation.
-    pub struct DiscrepancyResolved = "reconciliation.discrepancy-resolved" {
+    pub struct DiscrepancyResolved = "reconciliation.discrepancy_resolved" {
         /// The discrepancy that was closed.
         pub discrepancy: DiscrepancyId,
         /// The user who explained it.
@@ -51,7 +51,7 @@ events! {
     }
 
     /// A quorum credited a surplus to a client. The events of the corresponding deposit follow.
-    pub struct DiscrepancyCredited = "reconciliation.discrepancy-credited" {
+    pub struct DiscrepancyCredited = "reconciliation.discrepancy_credited" {
         /// The discrepancy that was closed.
         pub discrepancy: DiscrepancyId,
         /// The proposal that approved the credit.
@@ -72,7 +72,7 @@ events! {
 
 /// The record that disagrees with the log, and both values.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum DiscrepancyKind {
     /// A wallet's balance according to the log and to its chain, at the depth that counts as
     /// confirmed.

@@ -142,7 +142,7 @@ pub struct Total {
 
 /// The kind of annotation on a sealed epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Remark {
     /// The institution delivered every client's proof file.
     Delivered,

@@ -48,7 +48,7 @@ events! {
 
 /// The object of a screening.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ScreeningSubject {
     /// An outgoing transfer.
     Transfer(TransferId),
@@ -65,7 +65,7 @@ pub enum ScreeningSubject {
     },
 }
 
-/// A kind of compliance check, written as `service:<name>`, `travel-rule`, `ownership`, `lists` or
+/// A kind of compliance check, written as `service:<name>`, `travel_rule`, `ownership`, `lists` or
 /// `observers:<number>`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScreeningCheck {
@@ -99,7 +99,7 @@ named_enum! {
 
 /// The outcome of a screening check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum ScreeningVerdict {
     /// The check passed.
     Clear,
@@ -111,7 +111,7 @@ pub enum ScreeningVerdict {
 
 /// Evidence that a client controls an address.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AddressOwnershipProof {
     /// The address's key signed [`crate::approval_message::ownership`]. Any reader of the log can
     /// verify this.
@@ -144,7 +144,7 @@ impl AddressOwnershipProof {
 
 /// The source of a screening result.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ScreeningAuthor {
     /// The compliance server.
     Server {
@@ -213,7 +213,7 @@ impl fmt::Display for ScreeningCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Service(name) => write!(f, "service:{name}"),
-            Self::TravelRule => f.write_str("travel-rule"),
+            Self::TravelRule => f.write_str("travel_rule"),
             Self::Ownership => f.write_str("ownership"),
             Self::Lists => f.write_str("lists"),
             Self::Observers(count) => write!(f, "observers:{count}"),
@@ -227,12 +227,12 @@ impl FromStr for ScreeningCheck {
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
             TextError(format!(
-                "unknown screening check `{text}`: expected `service:<name>`, `travel-rule`, \
+                "unknown screening check `{text}`: expected `service:<name>`, `travel_rule`, \
                  `ownership`, `lists` or `observers:<1-9>`"
             ))
         };
         match text {
-            "travel-rule" => Ok(Self::TravelRule),
+            "travel_rule" => Ok(Self::TravelRule),
             "ownership" => Ok(Self::Ownership),
             "lists" => Ok(Self::Lists),
             _ if text.starts_with("observers:") => {

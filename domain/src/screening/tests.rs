@@ -78,7 +78,7 @@ fn a_result_is_valid_only_while_it_is_recent_enough() {
 
 #[test]
 fn a_check_has_one_canonical_string() {
-    for text in ["service:trm", "travel-rule", "ownership", "lists"] {
+    for text in ["service:trm", "travel_rule", "ownership", "lists"] {
         assert_eq!(text.parse::<ScreeningCheck>().unwrap().to_string(), text);
     }
     for text in ["trm", "service:", "service:TRM", "service:a b", "Ownership", ""] {

@@ -67,7 +67,7 @@ events! {
     }
 
     /// Custodians delivered the responses from an air-gapped signer's offline session.
-    pub struct OfflineSessionCompleted = "signer.offline-session-completed" {
+    pub struct OfflineSessionCompleted = "signer.offline_session_completed" {
         /// The air-gapped signer.
         pub signer: SignerId,
         /// The session number, starting at 1. A number is skipped if that session's responses were

@@ -39,7 +39,7 @@ events! {
 
     /// The server started an internal transfer, within a wallet or to another of our wallets. The
     /// policy or a key rotation authorizes it, so it needs no approval.
-    pub struct InternalRequested = "transfer.internal-requested" {
+    pub struct InternalRequested = "transfer.internal_requested" {
         /// The amount and destination. `account` belongs to the institution and pays the fee. With
         /// `subtract_fee`, the destination receives the amount less the fee.
         pub intent: Intent,
@@ -48,7 +48,7 @@ events! {
     }
 
     /// The server combined approved withdrawals into a batch, which pays them in one transaction.
-    pub struct BatchFormed = "transfer.batch-formed" {
+    pub struct BatchFormed = "transfer.batch_formed" {
         /// The batch's own intent. Its amount and max fee are the sums over the members, its
         /// accounts are the nil UUID, and its destination is the wallet's change address.
         pub intent: Intent,
@@ -82,7 +82,7 @@ events! {
     pub struct Approved = "transfer.approved" {}
 
     /// The server built a transaction for the transfer, and may now send it to the named signers.
-    pub struct AttemptAuthorized = "transfer.attempt-authorized" {
+    pub struct AttemptAuthorized = "transfer.attempt_authorized" {
         /// The attempt number, starting at 1. Attempts are mutually exclusive, for example because
         /// they spend the same UTXOs (see [`ConflictKey`](crate::wallet::ConflictKey)). The
         /// exception is a CPFP child, which depends on its parent instead of conflicting with it.
@@ -99,7 +99,7 @@ events! {
     }
 
     /// A signer refused to sign an attempt.
-    pub struct AttemptRefused = "transfer.attempt-refused" {
+    pub struct AttemptRefused = "transfer.attempt_refused" {
         /// The attempt number.
         pub attempt: u32,
         /// The signer that refused.
@@ -111,7 +111,7 @@ events! {
     }
 
     /// One cosigner of a multisig wallet signed the attempt.
-    pub struct PartiallySigned = "transfer.partially-signed" {
+    pub struct PartiallySigned = "transfer.partially_signed" {
         /// The attempt number.
         pub attempt: u32,
         /// The position of the cosigner's key in the wallet's descriptor, starting at 1.
@@ -121,7 +121,7 @@ events! {
     }
 
     /// An attempt is fully signed.
-    pub struct AttemptSigned = "transfer.attempt-signed" {
+    pub struct AttemptSigned = "transfer.attempt_signed" {
         /// The attempt number.
         pub attempt: u32,
         /// The signed transaction, serialized for broadcast.
@@ -131,7 +131,7 @@ events! {
     }
 
     /// A transaction was found on the network that the log lacks, or has with different signatures.
-    pub struct AttemptFound = "transfer.attempt-found" {
+    pub struct AttemptFound = "transfer.attempt_found" {
         /// The number of the attempt that the transaction corresponds to.
         pub attempt: u32,
         /// The signed transaction as found on the network.
@@ -141,14 +141,14 @@ events! {
     }
 
     /// A node accepted the signed transaction.
-    pub struct AttemptBroadcast = "transfer.attempt-broadcast" {
+    pub struct AttemptBroadcast = "transfer.attempt_broadcast" {
         /// The attempt number.
         pub attempt: u32,
     }
 
     /// The server built a cancellation or a CPFP child. It has no payee: everything it spends, less
     /// the fee, returns to the wallet.
-    pub struct ReturnAuthorized = "transfer.return-authorized" {
+    pub struct ReturnAuthorized = "transfer.return_authorized" {
         /// Whether it is a cancellation or a CPFP child.
         pub returns: ReturnPurpose,
         /// The new attempt, numbered in the same sequence as the transfer's other attempts.
@@ -156,7 +156,7 @@ events! {
     }
 
     /// A quorum approved a higher max fee.
-    pub struct MaxFeeRaised = "transfer.max-fee-raised" {
+    pub struct MaxFeeRaised = "transfer.max_fee_raised" {
         /// The proposal that approved the increase.
         pub proposal: ProposalId,
         /// The new max fee, in base units of the native asset.
@@ -164,7 +164,7 @@ events! {
     }
 
     /// A quorum approved canceling the payment on chain.
-    pub struct CancellationApproved = "transfer.cancellation-approved" {
+    pub struct CancellationApproved = "transfer.cancellation_approved" {
         /// The proposal that approved the cancellation.
         pub proposal: ProposalId,
     }
@@ -200,7 +200,7 @@ events! {
     pub struct Finalized = "transfer.finalized" {}
 
     /// A cancellation transaction is confirmed, so the payment can never take effect.
-    pub struct CanceledOnChain = "transfer.canceled-on-chain" {
+    pub struct CanceledOnChain = "transfer.canceled_on_chain" {
         /// The attempt number of the cancellation.
         pub attempt: u32,
         /// The ID of the cancellation transaction.
@@ -212,7 +212,7 @@ events! {
     }
 
     /// All of the transfer's transactions expired on chain, so none of them can take effect.
-    pub struct AttemptsExpired = "transfer.attempts-expired" {
+    pub struct AttemptsExpired = "transfer.attempts_expired" {
         /// A confirmed block past the expiry of every attempt. The chain contains none of the
         /// attempts up to this block.
         pub block: BlockRef,
@@ -248,7 +248,7 @@ events! {
 
 /// The purpose of a transaction that has no payee and returns its funds to the wallet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ReturnPurpose {
     /// Invalidates the payment by conflicting with it, for example by spending the same UTXOs or
     /// using the same account nonce.

@@ -94,8 +94,8 @@ impl Transfer {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
-            Self::PendingScreening(_) => "pending-screening",
-            Self::AwaitingApproval(_) => "awaiting-approval",
+            Self::PendingScreening(_) => "pending_screening",
+            Self::AwaitingApproval(_) => "awaiting_approval",
             Self::Approved(_) => "approved",
             Self::Signing(_) => "signing",
             Self::Signed(_) => "signed",
@@ -106,7 +106,7 @@ impl Transfer {
             Self::Closed(ClosedTransfer::Expired) => "expired",
             Self::Closed(ClosedTransfer::Failed | ClosedTransfer::Unpaid) => "failed",
             Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed) => "confirmed",
-            Self::Closed(ClosedTransfer::CanceledOnChain) => "canceled-on-chain",
+            Self::Closed(ClosedTransfer::CanceledOnChain) => "canceled_on_chain",
             Self::Closed(ClosedTransfer::Stopped) => "stopped",
         }
     }

@@ -28,7 +28,7 @@ events! {
     }
 
     /// A deposit or change address was derived.
-    pub struct AddressDerived = "wallet.address-derived" {
+    pub struct AddressDerived = "wallet.address_derived" {
         /// The address in canonical form.
         pub address: Address,
         /// Its derivation path from the wallet's key.
@@ -38,19 +38,19 @@ events! {
     }
 
     /// A confirmed UTXO was added to the wallet.
-    pub struct UtxoAdded = "wallet.utxo-added" {
+    pub struct UtxoAdded = "wallet.utxo_added" {
         /// The new UTXO.
         pub utxo: Utxo,
     }
 
     /// A UTXO was removed, by a reorg or because an external transaction spent it.
-    pub struct UtxoRemoved = "wallet.utxo-removed" {
+    pub struct UtxoRemoved = "wallet.utxo_removed" {
         /// The removed UTXO.
         pub outpoint: OutPoint,
     }
 
     /// UTXOs were reserved for a transfer.
-    pub struct UtxosReserved = "wallet.utxos-reserved" {
+    pub struct UtxosReserved = "wallet.utxos_reserved" {
         /// The only transfer that may spend them.
         pub transfer: TransferId,
         /// The reserved UTXOs.
@@ -58,19 +58,19 @@ events! {
     }
 
     /// The transfer ended without a payment, so its UTXOs are free again.
-    pub struct UtxosReleased = "wallet.utxos-released" {
+    pub struct UtxosReleased = "wallet.utxos_released" {
         /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
     /// A confirmed transaction spent the transfer's reserved UTXOs.
-    pub struct UtxosSpent = "wallet.utxos-spent" {
+    pub struct UtxosSpent = "wallet.utxos_spent" {
         /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
     /// An address on an account-based network received funds.
-    pub struct FundsReceived = "wallet.funds-received" {
+    pub struct FundsReceived = "wallet.funds_received" {
         /// The deposit that brought the funds.
         pub deposit: DepositId,
         /// The receiving address.
@@ -82,7 +82,7 @@ events! {
     }
 
     /// A reorg reversed an earlier receipt of funds.
-    pub struct FundsReversed = "wallet.funds-reversed" {
+    pub struct FundsReversed = "wallet.funds_reversed" {
         /// The deposit that was reversed.
         pub deposit: DepositId,
         /// The address that had received the funds.
@@ -95,7 +95,7 @@ events! {
 
     /// Part of the balance was reserved for a transfer, along with an account nonce if the network
     /// has them.
-    pub struct BalanceReserved = "wallet.balance-reserved" {
+    pub struct BalanceReserved = "wallet.balance_reserved" {
         /// The transfer that holds the reservation.
         pub transfer: TransferId,
         /// The sending address.
@@ -111,7 +111,7 @@ events! {
     }
 
     /// A balance reservation was increased because the transfer's max fee was raised.
-    pub struct ReservationRaised = "wallet.reservation-raised" {
+    pub struct ReservationRaised = "wallet.reservation_raised" {
         /// The transfer that holds the reservation.
         pub transfer: TransferId,
         /// The new totals: the amount plus the raised max fee, by asset.
@@ -119,13 +119,13 @@ events! {
     }
 
     /// The transfer ended without a payment, so its reserved balance and nonce are free again.
-    pub struct BalanceReleased = "wallet.balance-released" {
+    pub struct BalanceReleased = "wallet.balance_released" {
         /// The transfer that held the reservation.
         pub transfer: TransferId,
     }
 
     /// A confirmed transaction consumed the transfer's reservation and reduced the balance.
-    pub struct BalanceSpent = "wallet.balance-spent" {
+    pub struct BalanceSpent = "wallet.balance_spent" {
         /// The transfer that held the reservation.
         pub transfer: TransferId,
         /// The amount paid plus the actual fee, by asset.
@@ -134,7 +134,7 @@ events! {
 
     /// A quorum attested that external transactions used some of an address's nonces. Later
     /// transfers skip them.
-    pub struct AccountNoncesSkipped = "wallet.account-nonces-skipped" {
+    pub struct AccountNoncesSkipped = "wallet.account_nonces_skipped" {
         /// The address whose nonces were used.
         pub from: AddressPath,
         /// The lowest nonce that no confirmed transaction has used.
@@ -142,7 +142,7 @@ events! {
     }
 
     /// A reorg undid the transaction that spent a reservation, so the funds are reserved again.
-    pub struct ReservationRestored = "wallet.reservation-restored" {
+    pub struct ReservationRestored = "wallet.reservation_restored" {
         /// The reverted transfer.
         pub transfer: TransferId,
         /// The funds that the reverted transaction had spent.
@@ -150,7 +150,7 @@ events! {
     }
 
     /// A quorum approved a key rotation: all funds move to a successor wallet with a different key.
-    pub struct RotationApproved = "wallet.rotation-approved" {
+    pub struct RotationApproved = "wallet.rotation_approved" {
         /// The approved terms.
         pub rotation: Rotation,
         /// The proposal that approved them.
@@ -161,7 +161,7 @@ events! {
 
     /// An internal transfer to another of our wallets was confirmed and posted to the ledger. Other
     /// events in the same log entry update the two wallets' funds.
-    pub struct TransferPosted = "wallet.transfer-posted" {
+    pub struct TransferPosted = "wallet.transfer_posted" {
         /// The internal transfer.
         pub transfer: TransferId,
         /// The asset that moved.

@@ -44,7 +44,7 @@ pub struct UtxoSet {
 /// A resource that the chain lets at most one transaction consume. Two attempts that share one are
 /// mutually exclusive.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum ConflictKey {
     /// A UTXO.
     Output(OutPoint),
@@ -60,7 +60,7 @@ pub enum ConflictKey {
 
 /// A reservation that a confirmed transaction spent, retained so that a reorg can restore it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum SpentFunds {
     /// The UTXOs that were reserved.
     Utxos(Vec<Utxo>),

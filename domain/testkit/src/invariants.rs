@@ -66,7 +66,7 @@ impl TestLedger {
         assert_eq!(self.state.account_holders, holders, "the number of accounts per client");
         let mut waiting = BTreeSet::new();
         for (id, transfer) in &self.state.transfers {
-            if ["pending-screening", "awaiting-approval"].contains(&transfer.name()) {
+            if ["pending_screening", "awaiting_approval"].contains(&transfer.name()) {
                 let client = transfer.request().and_then(|request| request.client);
                 waiting.extend(client.map(|client| (client, *id)));
             }

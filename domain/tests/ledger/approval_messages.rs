@@ -168,7 +168,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         id: EVA,
         key: public(&key_of(EVA.0)),
         roles: [Role::Initiator].into(),
-        scopes: [label("request-transfer")].into(),
+        scopes: [label("request_transfer")].into(),
         networks: vec!["192.0.2.0/24".to_owned()],
         expires_at: "2027-01-01T00:00:00.000000Z".parse().unwrap(),
     };
@@ -198,7 +198,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
 #[test]
 fn approval_messages_about_users_name_them_and_their_rights() {
     for change in users_changes() {
-        let name = format!("approve-{}.v1.txt", change.name());
+        let name = format!("approve-{}.v1.txt", change.name().replace('_', "-"));
         same_text(
             &name,
             &propose_and_render(&mut TestLedger::with_officers(), Subject::Users(change)),

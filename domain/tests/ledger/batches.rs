@@ -198,7 +198,7 @@ fn a_member_has_the_events_of_a_single_withdrawal() {
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [167, 167, 166]);
     check_books(&ledger, 3_500, 0);
     ledger.execute(finalize(BATCH)).unwrap();
-    let expected = "requested approved batched attempt-authorized attempt-signed attempt-broadcast \
+    let expected = "requested approved batched attempt_authorized attempt_signed attempt_broadcast \
                     confirmed finalized";
     assert_eq!(event_kinds(&ledger, 2).join(" ").replace("transfer.", ""), expected);
     assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
@@ -383,7 +383,7 @@ fn a_cancellation_ends_all_members() {
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(canceled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
-    assert_eq!(states(&ledger), ["canceled-on-chain"; 3]);
+    assert_eq!(states(&ledger), ["canceled_on_chain"; 3]);
     check_books(&ledger, 3_000, 0);
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
     assert!(ledger.state.opened_at.is_empty());

@@ -166,7 +166,7 @@ fn a_trade_changes_all_balances_in_one_entry() {
     assert_eq!(ledger.state.wallets, exchange().state.wallets);
     let events = &ledger.history.last().unwrap().events;
     let kinds: Vec<_> = events.iter().map(|(_, event)| event.kind()).collect();
-    assert_eq!(kinds[..2], ["proposal.approved", "proposal.quorum-reached"]);
+    assert_eq!(kinds[..2], ["proposal.approved", "proposal.quorum_reached"]);
     assert_eq!(kinds[2..6], ["account.posted"; 4]);
     assert_eq!(kinds[6..], ["proposal.fulfilled"]);
 }

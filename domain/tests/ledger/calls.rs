@@ -461,7 +461,7 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
 /// doesn't free the limit.
 #[test]
 fn a_canceled_call_with_an_allowance_still_counts_toward_limits() {
-    for (mut ledger, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")]
+    for (mut ledger, next_state) in [(approved_swap(), "awaiting_approval"), (granted(), "refused")]
     {
         ledger.execute(cancel_call()).unwrap();
         ledger.execute(request(&ledger, 4, swap(4, 400))).unwrap();

@@ -275,7 +275,7 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     let effect =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
-    policy.rules.push(PolicyRule { id: label("travel-rule"), scope, effect });
+    policy.rules.push(PolicyRule { id: label("travel_rule"), scope, effect });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();

@@ -97,7 +97,7 @@ fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
 fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
     // Only event names contain a dot: `aggregate.event`.
     if name.contains('.') {
-        let start = format!("[\"open-reserves\",[\"governance\",\"{name}\",");
+        let start = format!("[\"open_reserves\",[\"governance\",\"{name}\",");
         [start.as_bytes(), stored, b"]]"].concat()
     } else {
         [b"[".as_slice(), stored, b"]"].concat()
@@ -293,14 +293,14 @@ fn unknown_repeated_or_missing_fields_are_refused() {
 fn non_canonical_encodings_are_rejected() {
     // The event type, a fragment of its canonical encoding, and the fragment's replacement.
     let cases: [(&str, &str, &str); 9] = [
-        ("account.hold-placed", "\"501000\"", "\"0501000\""),
-        ("account.hold-placed", "\"501000\"", "501000"),
-        ("account.hold-placed", "\"501000\"", "\"+501000\""),
-        ("account.hold-placed", ":", ": "),
-        ("transfer.attempt-signed", "\"raw\":\"0", "\"raw\":\"\\u0030"),
+        ("account.hold_placed", "\"501000\"", "\"0501000\""),
+        ("account.hold_placed", "\"501000\"", "501000"),
+        ("account.hold_placed", "\"501000\"", "\"+501000\""),
+        ("account.hold_placed", ":", ": "),
+        ("transfer.attempt_signed", "\"raw\":\"0", "\"raw\":\"\\u0030"),
         ("key.activated", "0202", "0A0A"),
-        ("key.round-published", "0000-000000000", "0000-00000000{"),
-        ("proposal.quorum-reached", "[", "[\"00000000-0000-0000-0000-000000000003\","),
+        ("key.round_published", "0000-000000000", "0000-00000000{"),
+        ("proposal.quorum_reached", "[", "[\"00000000-0000-0000-0000-000000000003\","),
         ("proposal.opened", "\"known_as\"", "\"x\":1,\"known_as\""),
     ];
     for (kind, from, to) in cases {
@@ -311,7 +311,7 @@ fn non_canonical_encodings_are_rejected() {
                 let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
                 events.last().unwrap().encode().unwrap()
             }
-            "account.hold-placed" => {
+            "account.hold_placed" => {
                 let mut ledger = TestLedger::funded();
                 let events = ledger.execute(ledger.request(1, LTC_WALLET, 500_000)).unwrap();
                 events[1].encode().unwrap()
@@ -328,11 +328,11 @@ fn non_canonical_encodings_are_rejected() {
 /// A JSON parser would silently keep only one of the two entries.
 #[test]
 fn a_map_with_a_duplicate_key_is_refused() {
-    let text = String::from_utf8(stored("governance.policy-changed")).unwrap();
+    let text = String::from_utf8(stored("governance.policy_changed")).unwrap();
     let blocks = "\"litecoin-regtest\":3";
     let twice = text.replacen(blocks, &format!("{blocks},{blocks}"), 1);
     assert_ne!(text, twice);
-    let read = read(&payload("governance.policy-changed", twice.as_bytes()));
+    let read = read(&payload("governance.policy_changed", twice.as_bytes()));
     assert_eq!(read, Err(Unreadable::Spelling));
 }
 
@@ -342,10 +342,10 @@ fn an_entry_that_activates_an_unknown_protocol_version_is_unreadable() {
     let initialized = text.replacen("\"protocol_version\":1", "\"protocol_version\":99", 1);
     let proposal = "00000000-0000-0000-0000-00000000a001";
     let changed = format!(
-        r#"{{"proposal":"{proposal}","change":{{"change-protocol-version":{{"protocol_version":99}}}}}}"#
+        r#"{{"proposal":"{proposal}","change":{{"change_protocol_version":{{"protocol_version":99}}}}}}"#
     );
     for (kind, fields) in
-        [("governance.initialized", initialized), ("governance.users-changed", changed)]
+        [("governance.initialized", initialized), ("governance.users_changed", changed)]
     {
         let error = read(&payload(kind, fields.as_bytes())).unwrap_err();
         assert!(error.to_string().contains("needs release 99.0"), "{error}");

@@ -272,7 +272,7 @@ fn service_account(roles: &[Role]) -> ServiceAccount {
         id: BOT,
         key: public(&key_of(BOT.0)),
         roles: roles.iter().copied().collect(),
-        scopes: [label("request-transfer")].into(),
+        scopes: [label("request_transfer")].into(),
         networks: vec!["192.0.2.0/24".to_owned()],
         expires_at: "2027-01-01T00:00:00.000000Z".parse().unwrap(),
     }

@@ -126,7 +126,7 @@ fn ledger_with_empty_node() -> TestLedger {
 fn enact_node_policy(ledger: &mut TestLedger) {
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         for (network, to, name) in [
-            (BTC.network(), FUNDING, "own-node"),
+            (BTC.network(), FUNDING, "own_node"),
             (BTC.network(), EXCHANGE, "exchange-btc"),
             (LIGHTNING, Address::ANY, "any-payee"),
         ] {

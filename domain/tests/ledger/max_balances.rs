@@ -1,7 +1,7 @@
 //! Tests rebalancing between wallet tiers: a wallet's excess goes to a colder wallet, which refills
 //! it when it runs low.
 //!
-//! A `max-balance` rule has three amounts. Above `max`, the server moves everything beyond `keep`
+//! A `max_balance` rule has three amounts. Above `max`, the server moves everything beyond `keep`
 //! to the colder wallet, without approval. Below `low`, it requests a refill up to `keep`, which a
 //! quorum must approve. Here `LTC_WALLET` is the hot wallet and `WALLET` the colder one.
 
@@ -32,7 +32,7 @@ use uuid::Uuid;
 /// The key of [`WALLET`]. It must equal the key ID that `tiers::wallet` uses.
 const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
-/// Builds a ledger with a hot wallet (three UTXOs of 600 000) under this `max-balance` rule, and a
+/// Builds a ledger with a hot wallet (three UTXOs of 600 000) under this `max_balance` rule, and a
 /// cold wallet (one UTXO of 2 000 000) that may only pay the institution's own wallets.
 fn ledger_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = institution(&[], |governance| {
@@ -62,7 +62,7 @@ fn ledger_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
         let check = ScreeningCheck::TravelRule;
         for (id, scope, effect) in [
-            ("max-balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
+            ("max_balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
             ("only-ours", only(WALLET), RuleEffect::OwnWallets),
             // No test satisfies this rule, which shows that internal transfers need no screening.
             ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),

@@ -280,7 +280,7 @@ fn check_officers(mut waiting: Waiting) {
 fn waiting_deposit() -> Waiting {
     let mut ledger = observed_ledger();
     let deposit = see(&mut ledger, ether_deposit());
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
     Waiting { ledger, fact: AttestedFact::Deposit(deposit), step: credit(deposit) }
 }
 
@@ -374,7 +374,7 @@ fn an_on_chain_cancellation_requires_attestations() {
     ledger.execute(stuck::sign(1, 2)).unwrap();
     let step = stuck::canceled(1, 2, 700, Vec::new());
     let ended = check_requires_attestations(Waiting { ledger, fact: unpaid(2), step });
-    assert_eq!(transfer_state(&ended), "canceled-on-chain");
+    assert_eq!(transfer_state(&ended), "canceled_on_chain");
 }
 
 #[test]
@@ -509,7 +509,7 @@ fn an_attestation_is_invalid_for_a_surplus_that_a_deposit_explains() {
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
     ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
     ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
@@ -600,7 +600,7 @@ fn a_reorg_discards_attestations() {
     waiting.attest_by(&[THIRD]);
     assert_eq!(attested_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
-    assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "pending_screening");
     waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
     check_two_observers(waiting);
 }
@@ -630,7 +630,7 @@ fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, ether_deposit());
     attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
 /// Builds a ledger whose policy requires observers only above `threshold`.
@@ -644,7 +644,7 @@ fn observed_over(threshold: Threshold) -> TestLedger {
 #[test]
 fn a_deposit_up_to_the_threshold_is_credited_at_once() {
     let mut ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "pending-screening")] {
+    for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "pending_screening")] {
         let deposit = see(&mut ledger, seen(ETH_WALLET, number, units).1);
         assert_eq!(try_to_credit(&mut ledger, deposit), expected);
     }
@@ -686,7 +686,7 @@ fn the_observer_rule_does_not_block_withdrawal_requests() {
     let without_price = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
     for mut ledger in [observed_ledger(), without_price] {
         ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
-        assert_eq!(transfer_state(&ledger), "awaiting-approval");
+        assert_eq!(transfer_state(&ledger), "awaiting_approval");
         ledger.approve(transfer_proposal(1), &[ANN, BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
         assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -697,7 +697,7 @@ fn the_observer_rule_does_not_block_withdrawal_requests() {
 fn a_deposit_whose_value_is_unknown_needs_observers() {
     let mut ledger = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
     let deposit = see(&mut ledger, ether_deposit());
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
 /// Records a deposit from one of the institution's own addresses, with the txid of transfer 1, and
@@ -715,7 +715,7 @@ fn observe_own_transfer(ledger: &mut TestLedger) -> DepositId {
 fn only_officers_allow_a_deposit_from_an_unrecorded_withdrawal() {
     let mut ledger = observed_ledger();
     let deposit = observe_own_transfer(&mut ledger);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert_eq!(refusal.reason, reasons::deposit_from_unrecorded_transfer());
     ledger.execute(propose_confirmation(&ledger, AttestedFact::Deposit(deposit))).unwrap();
@@ -810,7 +810,7 @@ fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
 #[test]
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
-    assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending_screening");
     attest_by(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
     for deposit in [native_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
@@ -888,7 +888,7 @@ fn an_observer_must_be_a_service_account_without_the_initiator_role() {
 }
 
 /// A screening result can't substitute for attestations. The compliance server lacks the observer
-/// role here, and compliance officers must use a `confirm-on-chain` proposal.
+/// role here, and compliance officers must use a `confirm_on_chain` proposal.
 #[test]
 fn a_screening_result_cannot_satisfy_the_observer_check() {
     let mut ledger = with_observers(ledger_with_compliance_server());
@@ -919,7 +919,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     let text = ledger.approval_message(proposal, BEN, Vote::Approve);
     assert!(text.contains("\nREJECT: "), "{text}");
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::AttestationInvalid);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
 #[test]
@@ -1044,7 +1044,7 @@ fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<AttestedFact> {
 #[test]
 fn attestations_take_bounded_space_in_the_log_and_the_state() {
     let queued = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
-    println!("an entry with deposit.queued-for-screening: {queued} bytes");
+    println!("an entry with deposit.queued_for_screening: {queued} bytes");
     assert!(queued <= 800);
     for count in [1, 6, 100] {
         let mut ledger = observed_ledger();

@@ -124,7 +124,7 @@ fn the_approval_message_shows_the_external_id_and_the_derived_id() {
 fn an_external_id_is_used_once() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
-    assert_eq!(outcome(&mut ledger, 1, withdrawal.clone()), "awaiting-approval");
+    assert_eq!(outcome(&mut ledger, 1, withdrawal.clone()), "awaiting_approval");
     let other_amount = Intent { amount: Amount::new(2_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
     ledger
@@ -150,7 +150,7 @@ fn a_request_that_is_not_recorded_keeps_its_external_id() {
     let withdrawal = order(&ledger);
     let uncovered = Intent { amount: Amount::new(1_800_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 1, uncovered), ErrorCode::AccountOverdraw);
-    assert_eq!(outcome(&mut ledger, 1, withdrawal), "awaiting-approval");
+    assert_eq!(outcome(&mut ledger, 1, withdrawal), "awaiting_approval");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_pruned_order_cannot_be_requested_again() {
     assert!(ledger.state.transfers.is_empty());
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdDate);
     let of_today = order(&ledger);
-    assert_eq!(outcome(&mut ledger, 2, of_today), "awaiting-approval");
+    assert_eq!(outcome(&mut ledger, 2, of_today), "awaiting_approval");
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn another_account_or_day_can_have_the_same_external_id() {
         with_external_id(intent(1, wallet, 1_000), "withdrawal-1", day)
     };
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
-        assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");
+        assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting_approval");
     }
     // The order date may be at most one day ahead.
     ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), ErrorCode::IdDate);
@@ -250,7 +250,7 @@ fn any_address_can_be_paid_up_to_the_wallets_limit() {
         ledger.execute(ledger.attempt(1, 1)).unwrap();
         assert_eq!(ledger.authorized(1, 1), Ok(()));
         assert_eq!(outcome(&mut ledger, 2, withdrawal(2, 20_001)), "refused");
-        assert_eq!(outcome(&mut ledger, 3, withdrawal(3, 20_000)), "awaiting-approval");
+        assert_eq!(outcome(&mut ledger, 3, withdrawal(3, 20_000)), "awaiting_approval");
     }
 }
 
@@ -302,7 +302,7 @@ fn only_its_initiator_can_cancel_an_approved_withdrawal() {
     ledger.refused(cancel_by(ANN), ErrorCode::NotTheInitiator);
     let events = ledger.execute(cancel_by(INITIATOR)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
-    assert_eq!(kinds, ["transfer.canceled", "account.hold-voided", "proposal.voided"]);
+    assert_eq!(kinds, ["transfer.canceled", "account.hold_voided", "proposal.voided"]);
 }
 
 /// Once an attempt is authorized, a signature may exist that the log doesn't have.

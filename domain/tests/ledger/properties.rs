@@ -494,10 +494,10 @@ fn the_random_steps_reach_every_outcome() {
         );
     }
     for reentry in [
-        "deposit.seen-again",
+        "deposit.seen_again",
         "transfer.reverted",
-        "transfer.attempt-found",
-        "wallet.reservation-restored",
+        "transfer.attempt_found",
+        "wallet.reservation_restored",
     ] {
         assert!(events.contains(reentry), "no {reentry}: {events:?}");
     }

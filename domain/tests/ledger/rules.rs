@@ -105,7 +105,7 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
     let Requested { decision, client, proposal, .. } = requested(&events);
     assert_eq!((client, proposal), (CLIENT, Some(transfer_proposal(1))));
     let rules = decision.rules();
-    for id in ["a-day", "permitted", "known", "two-agree", "fee-ltc", "maker-not-checker"] {
+    for id in ["a-day", "permitted", "known", "two-agree", "fee-ltc", "maker_not_checker"] {
         assert!(rules.contains(&label(id)), "{id}");
     }
     assert!(!rules.contains(&label("fee-eth")), "a rule that did not apply is not listed");
@@ -141,7 +141,7 @@ fn the_amounts_tier_decides_the_quorum() {
     let measure = Measure::AssetAmount(LTC);
     let tiers = vec![tier(1_000, 2), tier(2_000, 3)];
     let mut ledger = ledger_with_rules([rule("amounts", Tiers { measure, tiers })]);
-    for (n, amount, after_two) in [(1, 1_000, "approved"), (2, 1_001, "awaiting-approval")] {
+    for (n, amount, after_two) in [(1, 1_000, "approved"), (2, 1_001, "awaiting_approval")] {
         request_transfer(&mut ledger, n, amount);
         ledger.approve(transfer_proposal(n), &[BEN, CAT]);
         assert_eq!(ledger.state.transfers[&transfer(n)].name(), after_two);
@@ -233,7 +233,7 @@ fn a_signed_withdrawal_counts_even_if_it_is_reported_as_canceled() {
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
     ledger.execute(stuck::canceled(1, 2, 800, Vec::new())).unwrap();
-    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "canceled-on-chain");
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "canceled_on_chain");
     refused_by(&request_transfer(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 

@@ -311,7 +311,7 @@ fn a_deposit_from_an_unlisted_address_is_credited_while_lists_are_current() {
 #[test]
 fn a_deposit_from_a_sanctioned_address_skips_other_screening() {
     let mut ledger = ledger_with_sanctions_list();
-    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel_rule", ScreeningCheck::TravelRule);
     read_list(&mut ledger, &[SENDER]);
     for n in 9..12 {
         let deposit = arrive(&mut ledger, n, Some(&[SENDER]));
@@ -370,7 +370,7 @@ fn two_officers_cannot_return_a_deposit_from_a_sanctioned_sender() {
 #[test]
 fn a_deposit_with_unknown_source_addresses_gets_all_screening_checks() {
     let mut ledger = ledger_with_sanctions_list();
-    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel_rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
     let clearing = screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
     let waits =

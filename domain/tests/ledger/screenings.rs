@@ -60,7 +60,7 @@ pub(crate) fn ledger_with_compliance_server() -> TestLedger {
 /// Returns a ledger in which every withdrawal and deposit must pass the Travel Rule check.
 pub(crate) fn ledger_with_travel_rule() -> TestLedger {
     let mut ledger = ledger_with_compliance_server();
-    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel_rule", ScreeningCheck::TravelRule);
     ledger
 }
 
@@ -538,7 +538,7 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     let effect =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
-    policy.rules.push(PolicyRule { scope, ..rule("travel-rule", effect) });
+    policy.rules.push(PolicyRule { scope, ..rule("travel_rule", effect) });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.execute(ledger.request(2, ETH_WALLET, 1_000)).unwrap();

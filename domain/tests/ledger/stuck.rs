@@ -307,17 +307,17 @@ fn the_history_covers_every_recovery_event() {
     let events = history().into_iter().flat_map(|recorded| recorded.events);
     let kinds: BTreeSet<_> = events.map(|(_, event)| event.kind()).collect();
     for kind in [
-        "transfer.return-authorized",
-        "transfer.max-fee-raised",
-        "transfer.cancellation-approved",
-        "transfer.canceled-on-chain",
+        "transfer.return_authorized",
+        "transfer.max_fee_raised",
+        "transfer.cancellation_approved",
+        "transfer.canceled_on_chain",
         "transfer.confirmed",
-        "account.hold-raised",
-        "wallet.reservation-raised",
+        "account.hold_raised",
+        "wallet.reservation_raised",
         "transfer.reverted",
         "transfer.finalized",
-        "wallet.reservation-restored",
-        "wallet.account-nonces-skipped",
+        "wallet.reservation_restored",
+        "wallet.account_nonces_skipped",
     ] {
         assert!(kinds.contains(kind), "{kind}");
     }
@@ -456,7 +456,7 @@ fn a_canceled_withdrawal_is_refunded_except_for_the_fee() {
         let utxos = if back > 0 { change(1, 2, back) } else { Vec::new() };
         ledger.refused(canceled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(canceled(1, 2, 800, utxos)).unwrap();
-        assert_eq!(status(&ledger, 1), "canceled-on-chain");
+        assert_eq!(status(&ledger, 1), "canceled_on_chain");
         assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 800, 0));
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");

@@ -68,7 +68,7 @@ fn a_transfer_goes_from_request_to_confirmation() {
     let mut ledger = TestLedger::funded();
     for (n, wallet, change) in [(1, LTC_WALLET, Some(98_000)), (2, ETH_WALLET, None)] {
         ledger.execute(ledger.request(n, wallet, 500_000)).unwrap();
-        assert_eq!(status(&ledger, n), "awaiting-approval");
+        assert_eq!(status(&ledger, n), "awaiting_approval");
         assert!(ledger.authorized(n, 1).is_err());
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         assert_eq!(status(&ledger, n), "approved");
@@ -263,7 +263,7 @@ fn an_approver_can_vote_only_once() {
     ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Reject), ErrorCode::AlreadyVoted);
     ledger.execute(ledger.vote(transfer_proposal(1), CAT, Vote::Reject)).unwrap();
     ledger.refused(ledger.vote(transfer_proposal(1), CAT, Vote::Approve), ErrorCode::AlreadyVoted);
-    assert_eq!(status(&ledger, 1), "awaiting-approval");
+    assert_eq!(status(&ledger, 1), "awaiting_approval");
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_rejected_transfer_releases_its_hold() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(available(&ledger), 1_798_000);
     ledger.execute(ledger.vote(transfer_proposal(1), ANN, Vote::Reject)).unwrap();
-    assert_eq!(status(&ledger, 1), "awaiting-approval");
+    assert_eq!(status(&ledger, 1), "awaiting_approval");
     ledger.execute(ledger.vote(transfer_proposal(1), BEN, Vote::Reject)).unwrap();
     assert_eq!(status(&ledger, 1), "rejected");
     assert_eq!(available(&ledger), 1_800_000);

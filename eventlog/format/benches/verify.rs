@@ -36,7 +36,7 @@ impl LogGenerator {
         let id = Uuid::from_u128(u128::from(before) << 64);
         let fields = format!(r#"{{"transfer":"{id}","note":"{before:0200}"}}"#);
         let event = format!(r#"["transfer-{id}","transfer.requested",{fields}]"#);
-        let payload = format!(r#"[{{"request-transfer":{fields}}},{event},{event}]"#).into_bytes();
+        let payload = format!(r#"[{{"request_transfer":{fields}}},{event},{event}]"#).into_bytes();
         self.position = self.position.next().unwrap();
         let entry = EntryRef {
             position: self.position,

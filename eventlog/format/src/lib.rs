@@ -15,7 +15,7 @@
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // A command and the event that it produced.
-//! let payload = br#"["open-account","account-opened"]"#;
+//! let payload = br#"["open_account","account-opened"]"#;
 //! let entry = Entry {
 //!     position: Position::FIRST,
 //!     time: "2026-11-22T12:00:00.000000Z".parse()?,
@@ -29,7 +29,7 @@
 //! chain.extend(&bytes, payload)?;
 //! assert_eq!(chain.head().position, Position::FIRST);
 //!
-//! let changed_payload = br#"["open-account","account-closed"]"#;
+//! let changed_payload = br#"["open_account","account-closed"]"#;
 //! assert!(HashChain::start().extend(&bytes, changed_payload).is_err());
 //! # Ok(())
 //! # }

@@ -35,7 +35,7 @@ const NOT_COVERED: &[&str] = &[
     "Debts outside of the log.",
     "What the institution's nodes left out or made up about blockchains. An auditor's own node shows it.",
     "The certificates of HSMs and of Vault: the log only says which keys are in them, and which HSM each signer names.",
-    "Names of users and clients, and travel-rule messages. They aren't in the log.",
+    "Names of users and clients, and Travel Rule messages. They aren't in the log.",
     "The computers on which the programs run, and whether their operators followed the documentation.",
 ];
 

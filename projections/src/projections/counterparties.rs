@@ -1,4 +1,4 @@
-//! Counterparty VASPs with which travel-rule messages are exchanged.
+//! Counterparty VASPs with which Travel Rule messages are exchanged.
 
 use crate::{Column, Projection};
 use serde_json::json;

@@ -45,9 +45,9 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "origin",
-            &["payment", "coinbase", "peg-out", "discrepancy"],
+            &["payment", "coinbase", "peg_out", "discrepancy"],
             "`payment`: an ordinary payment to the address. `coinbase`: the reward for a block. \
-             `peg-out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
+             `peg_out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
              credited what a comparison with the blockchain found.",
         ),
         Column::text(
@@ -67,8 +67,8 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "state",
-            &["confirming", "pending-screening", "credited", "returned", "seized", "reverted"],
-            "`confirming`: waits for more blocks. `pending-screening`: waits for observers or compliance. \
+            &["confirming", "pending_screening", "credited", "returned", "seized", "reverted"],
+            "`confirming`: waits for more blocks. `pending_screening`: waits for observers or compliance. \
              `credited`: the client has the money. \
              `returned`, `seized`: compliance officers decided that it goes back, or to an authority. \
              `reverted`: the blockchain dropped the payment again.",
@@ -97,7 +97,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             "state": "confirming", "changed_at": happened.time,
         })),
         E::QueuedForScreening(queued) => {
-            set_state("pending-screening", json!({ "confirmations": queued.confirmations }))
+            set_state("pending_screening", json!({ "confirmations": queued.confirmations }))
         }
         E::Credited(credited) => {
             set_state("credited", json!({ "confirmations": credited.confirmations }))

@@ -14,7 +14,7 @@ pub static ENTRIES: Projection = Projection {
     columns: &[
         Column::integer("number", "The event's place in the entry, starting at 1."),
         Column::time("time", "When the server wrote the entry."),
-        Column::text("command", "request-transfer", "The command that was given."),
+        Column::text("command", "request_transfer", "The command that was given."),
         Column::text(
             "stream",
             "transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",

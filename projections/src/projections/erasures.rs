@@ -18,8 +18,8 @@ pub static ERASURES: Projection = Projection {
         Column::time("done_at", "When the compliance server did it, by its own clock."),
         Column::one_of(
             "kind",
-            &["erased", "deferred", "key-destroyed", "sealed"],
-            "`erased`: the data is gone. `deferred`: a law requires retaining it. `key-destroyed`: older \
+            &["erased", "deferred", "key_destroyed", "sealed"],
+            "`erased`: the data is gone. `deferred`: a law requires retaining it. `key_destroyed`: older \
              backups can no longer be decrypted. `sealed`: who read personal data on a day can't be changed \
              unnoticed any more.",
         )
@@ -57,7 +57,7 @@ pub static ERASURES: Projection = Projection {
                 "ends_at": until,
             }),
             SubjectEvent::BackupKeyDestroyed(BackupKeyDestroyed { oldest_backup, signed }) => json!({
-                "done_at": signed.at, "kind": "key-destroyed", "ends_at": oldest_backup,
+                "done_at": signed.at, "kind": "key_destroyed", "ends_at": oldest_backup,
             }),
             SubjectEvent::AccessLogSealed(AccessLogSealed { until, signed, root: _ }) => json!({
                 "done_at": signed.at, "kind": "sealed", "ends_at": until,

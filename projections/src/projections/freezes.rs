@@ -16,7 +16,7 @@ pub static FREEZES: Projection = Projection {
         Column::time("set_at", "When the freeze was set."),
         Column::one_of(
             "state",
-            &["in-force", "lifted"],
+            &["in_force", "lifted"],
             "Whether the freeze still stops transfers.",
         )
         .filterable(),
@@ -31,7 +31,7 @@ pub static FREEZES: Projection = Projection {
         let Event::Freeze(event) = happened.event else { return Ok(()) };
         match event {
             FreezeEvent::Set(set) => rows.insert(json!({
-                "freeze": set.freeze, "set_at": happened.time, "state": "in-force",
+                "freeze": set.freeze, "set_at": happened.time, "state": "in_force",
                 "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
                 "reason": set.reason,
             })),

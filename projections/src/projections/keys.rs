@@ -22,7 +22,7 @@ pub static KEYS: Projection = Projection {
         Column::one_of(
             "state",
             &[
-                "awaiting-approval",
+                "awaiting_approval",
                 "generating",
                 "unproven",
                 "active",
@@ -77,9 +77,9 @@ pub static KEY_STEPS: Projection = Projection {
         Column::id("signer", "The signer that took the step."),
         Column::one_of(
             "step",
-            &["round", "confirmed", "epoch-confirmed"],
+            &["round", "confirmed", "epoch_confirmed"],
             "`round`: sent a message to the other signers. `confirmed`: has its share of the new \
-             key. `epoch-confirmed`: has its new share of an existing key.",
+             key. `epoch_confirmed`: has its new share of an existing key.",
         ),
     ],
     apply: apply_step,
@@ -148,7 +148,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             "key": requested.plan.key, "requested_at": happened.time,
             "protocol": requested.plan.protocol.name(),
             "threshold": requested.plan.threshold, "participants": requested.plan.participants,
-            "proposal": requested.proposal, "initiator": requested.initiator, "state": "awaiting-approval",
+            "proposal": requested.proposal, "initiator": requested.initiator, "state": "awaiting_approval",
             "epoch": 1,
             "proof": "awaited", "changed_at": happened.time,
         })),
@@ -207,7 +207,7 @@ fn apply_step(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
         (Stream::Key(id), Event::Key(E::RoundPublished(round))) => (id, round.signer, "round"),
         (Stream::Key(id), Event::Key(E::Confirmed(share))) => (id, share.signer, "confirmed"),
         (Stream::Key(id), Event::Key(E::EpochConfirmed(share))) => {
-            (id, share.signer, "epoch-confirmed")
+            (id, share.signer, "epoch_confirmed")
         }
         _ => return Ok(()),
     };

@@ -45,8 +45,8 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::one_of(
             "purpose",
-            &["deposit", "withdrawal", "network-fee", "book-transfer", "reversal"],
-            "`network-fee`: the account paid only a transfer's fee. `book-transfer`: money moved between accounts. \
+            &["deposit", "withdrawal", "network_fee", "book_transfer", "reversal"],
+            "`network_fee`: the account paid only a transfer's fee. `book_transfer`: money moved between accounts. \
              `reversal`: the blockchain dropped a deposit or a payment again.",
         ),
         Column::text(

@@ -27,8 +27,8 @@ pub static SCREENINGS: Projection = Projection {
         Column::id("client", "That client.").optional(),
         Column::text(
             "checked",
-            "travel-rule",
-            "What was checked: `service:` and the name of a screening service, `travel-rule` or \
+            "travel_rule",
+            "What was checked: `service:` and the name of a screening service, `travel_rule` or \
              `ownership`.",
         )
         .filterable(),

@@ -85,7 +85,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::id("proposal", "The proposal by which users approve the transfer.").optional(),
         Column::json(
             "decision",
-            r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
+            r#"{"verdicts":[{"rule":"amount_tier","passed":true}]}"#,
             "The result of each rule of the policy. Of an internal transfer between our wallets' addresses: to which wallet \
              it goes, and the proposal that rotated the other one. Of a batch: its members.",
         )
@@ -95,8 +95,8 @@ pub static TRANSFERS: Projection = Projection {
         Column::one_of(
             "state",
             &[
-                "pending-screening",
-                "awaiting-approval",
+                "pending_screening",
+                "awaiting_approval",
                 "approved",
                 "signing",
                 "signed",
@@ -107,12 +107,12 @@ pub static TRANSFERS: Projection = Projection {
                 "canceled",
                 "expired",
                 "failed",
-                "canceled-on-chain",
+                "canceled_on_chain",
                 "stopped",
             ],
-            "How far the transfer is. `pending-screening`: compliance must clear it before users are asked. \
+            "How far the transfer is. `pending_screening`: compliance must clear it before users are asked. \
              After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
-             an officer stopped it. `canceled-on-chain`: a quorum had it canceled on the blockchain.",
+             an officer stopped it. `canceled_on_chain`: a quorum had it canceled on the blockchain.",
         )
         .filterable()
         .sortable(),
@@ -122,7 +122,7 @@ pub static TRANSFERS: Projection = Projection {
         .optional(),
         Column::text(
             "code",
-            "destination-allowlist",
+            "destination_allowlist",
             "The rule of the policy that forbids the transfer.",
         )
         .optional(),
@@ -215,7 +215,7 @@ pub static REFUSALS: Projection = Projection {
         Column::text("signer_label", "Zurich 1", "What users call the signer.")
             .computed("SELECT label FROM signers WHERE signers.signer = refusals.signer")
             .optional(),
-        Column::text("code", "signer-expired", "The rule that forbids signing."),
+        Column::text("code", "signer_expired", "The rule that forbids signing."),
         Column::reason("reason", "Why the signer refused."),
     ],
     apply: apply_refusal,
@@ -268,7 +268,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         E::BatchFormed(formed) => insert_batch(rows, happened, formed),
         E::Batched(batched) => set(json!({ "batch": batched.batch })),
         E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
-        E::Cleared(_) => set_state("awaiting-approval", json!({})),
+        E::Cleared(_) => set_state("awaiting_approval", json!({})),
         E::Approved(_) => set_state("approved", json!({ "approved_at": happened.time })),
         E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             set_state("signing", json!({ "attempt": attempt.attempt }))
@@ -287,7 +287,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             set_state("broadcast", unfinalized)
         }
         E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => set_state(
-            "canceled-on-chain",
+            "canceled_on_chain",
             in_block(*attempt, transaction, block, Amount::ZERO, *fee),
         ),
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
@@ -322,7 +322,7 @@ fn insert_payment(
 ) -> Result<(), ApplyError> {
     let Requested { intent, initiator, decision, .. } = requested;
     let state =
-        if requested.cleared_until.is_some() { "pending-screening" } else { "awaiting-approval" };
+        if requested.cleared_until.is_some() { "pending_screening" } else { "awaiting_approval" };
     let own_columns = json!({
         "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,

@@ -108,7 +108,7 @@ fn advance(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
             let intent = ledger.intent(ids, n, amount, 1_000);
             ledger.request_withdrawal(intent, n)
         }
-        "awaiting-approval" => {
+        "awaiting_approval" => {
             ledger.cast_vote(transfer_proposal(n), ANN, Vote::Approve)?;
             ledger.cast_vote(transfer_proposal(n), BEN, Vote::Approve)
         }
@@ -187,22 +187,22 @@ fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 /// `domain`'s histories and the tests with real nodes (`tests/`) have them.
 const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.cleared",
-    "deposit.queued-for-screening",
+    "deposit.queued_for_screening",
     "deposit.held",
     "account.restricted",
-    "account.name-requested",
-    "transfer.return-authorized",
-    "transfer.max-fee-raised",
-    "transfer.cancellation-approved",
-    "transfer.canceled-on-chain",
-    "transfer.attempts-expired",
-    "account.hold-raised",
-    "transfer.batch-formed",
+    "account.name_requested",
+    "transfer.return_authorized",
+    "transfer.max_fee_raised",
+    "transfer.cancellation_approved",
+    "transfer.canceled_on_chain",
+    "transfer.attempts_expired",
+    "account.hold_raised",
+    "transfer.batch_formed",
     "transfer.batched",
     "transfer.unbatched",
-    "transfer.internal-requested",
-    "transfer.partially-signed",
-    "transfer.attempt-found",
+    "transfer.internal_requested",
+    "transfer.partially_signed",
+    "transfer.attempt_found",
 ];
 
 /// Shows that the random histories are not empty.

@@ -121,11 +121,11 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     assert_eq!(attempts.len(), 1);
     assert_eq!(attempts[0].get("signers"), &json!([signer(1), signer(2)]));
     assert!(attempts[0].text("signed_at") < attempts[0].text("broadcast_at"));
-    assert_eq!(rows_of_transfer(&REFUSALS)[0].text("code"), "signer-expired");
+    assert_eq!(rows_of_transfer(&REFUSALS)[0].text("code"), "signer_expired");
     let stream = format!("transfer-{}", transfer(1));
     let entries = rows(&projections, &ENTRIES, Filter::equals("stream", stream));
     assert_eq!(entries[0].text("kind"), "transfer.requested");
-    assert_eq!(entries[0].text("command"), "request-transfer");
+    assert_eq!(entries[0].text("command"), "request_transfer");
     assert_eq!(entries[0].position(), paid.position());
     assert!(entries.last().unwrap().position() <= ledger.state.head.position.get());
 }
@@ -137,13 +137,13 @@ async fn transfers_are_found_by_state_and_wallet() {
         let transfers = rows(&projections, &TRANSFERS, Filter::equals(column, value));
         transfers.iter().map(|row| row.get("transaction").clone()).collect()
     };
-    assert_eq!(find("state", "awaiting-approval".to_owned()), [json!(transfer(2))]);
+    assert_eq!(find("state", "awaiting_approval".to_owned()), [json!(transfer(2))]);
     assert_eq!(find("state", "refused".to_owned()), [json!(transfer(3))]);
     assert_eq!(find("state", "failed".to_owned()), [json!(transfer(4))]);
     let of_wallet = find("wallet", LTC.wallet().to_string());
     assert_eq!(of_wallet, [1, 3, 4].map(|n| json!(transfer(n))));
     let refused = row(&projections, &TRANSFERS, transfer(3));
-    assert_eq!(refused.text("code"), "destination-allowlist");
+    assert_eq!(refused.text("code"), "destination_allowlist");
     assert_eq!(refused.get("proposal"), &Value::Null);
     let unknown = projections.view(|view| view.page(&TRANSFERS, &Filter::equals("color", 1), ALL));
     assert!(unknown.unwrap_err().to_string().contains("no column color"));

@@ -106,9 +106,9 @@ async fn an_overdraft_is_paid_by_what_the_account_receives_next() {
     let (projections, _directory) = read_model(&ledger).await;
     let expected = [
         ["deposit", "500000", "0", "0", "500000", "0"],
-        ["book-transfer", "0", "400000", "0", "100000", "0"],
+        ["book_transfer", "0", "400000", "0", "100000", "0"],
         ["reversal", "0", "100000", "0", "0", "400000"],
-        ["book-transfer", "150000", "150000", "0", "0", "250000"],
+        ["book_transfer", "150000", "150000", "0", "0", "250000"],
         ["deposit", "300000", "250000", "0", "50000", "0"],
     ];
     assert_eq!(postings(&projections).iter().map(figures).collect::<Vec<_>>(), expected);
@@ -143,10 +143,10 @@ async fn a_large_book_transfer_has_its_sums_instead_of_its_accounts() {
     let large = ledger.book_transfer("large", &[(LTC.account(), 50)], &payees);
     let (projections, _directory) = read_model(&ledger).await;
     let listed = row(&projections, &PROPOSALS, small);
-    assert_eq!(listed.get("subject")["book-transfer"]["to"].as_object().unwrap().len(), 9);
+    assert_eq!(listed.get("subject")["book_transfer"]["to"].as_object().unwrap().len(), 9);
     let summed = row(&projections, &PROPOSALS, large);
     let order = json!({ "external_id": "large", "order_date": "2026-11-22", "from": {}, "to": {} });
-    assert_eq!(summed.get("subject")["book-transfer"], order);
+    assert_eq!(summed.get("subject")["book_transfer"], order);
     let sums = json!({ "litecoin-regtest/ltc": "50" });
     assert_eq!(summed.get("book_transfer"), &json!({ "accounts": 11, "sums": sums }));
     assert_eq!(

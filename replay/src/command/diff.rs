@@ -20,7 +20,7 @@ pub(crate) struct DiffLogs {
 }
 
 #[derive(Serialize)]
-#[serde(tag = "verdict", rename_all = "kebab-case")]
+#[serde(tag = "verdict", rename_all = "snake_case")]
 enum Diff {
     Equal {
         entries: u64,

@@ -88,7 +88,7 @@ async fn every_difference_is_reported() {
     let served = served().await;
     served.change(
         "UPDATE accounts SET total = '1' WHERE asset = 'litecoin-regtest/ltc';
-         UPDATE transfers SET state = 'approved' WHERE state = 'awaiting-approval';
+         UPDATE transfers SET state = 'approved' WHERE state = 'awaiting_approval';
          DELETE FROM deposits WHERE state = 'credited' AND amount = '700000';
          UPDATE holdings SET custody = json_set(custody, '$.debits', '9')
          WHERE asset = 'ethereum-dev/eth';",
@@ -97,7 +97,7 @@ async fn every_difference_is_reported() {
     assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{output}");
     for part in [
         "the log has total 700000, but the read model has total 1",
-        "the log has state awaiting-approval, but the read model has state approved",
+        "the log has state awaiting_approval, but the read model has state approved",
         "state credited",
         "but the read model has nothing",
         r#""debits":"9""#,

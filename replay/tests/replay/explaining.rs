@@ -54,7 +54,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
     assert_eq!(object["state"], "confirmed");
     let decision = &object["chapters"][0]["decisions"][0];
     assert_eq!(decision["position"], requested);
-    assert_eq!(decision["command"], "request-transfer");
+    assert_eq!(decision["command"], "request_transfer");
     assert_eq!(decision["facts"][0]["event"], "transfer.requested");
 }
 
@@ -161,7 +161,7 @@ async fn as_of_shows_the_state_at_that_time() {
             .find(|account| account["account"] == ETH.account().to_string());
         account.map(|account| account[field].clone())
     };
-    let hold_position = find(&pairs, "account.hold-placed") + 1;
+    let hold_position = find(&pairs, "account.hold_placed") + 1;
     let past_state = as_of(&hold_position.to_string());
     assert_eq!(past_state["head"]["position"], hold_position);
     assert_eq!(eth(&past_state, "locked").unwrap(), "500100000000000000");
@@ -200,7 +200,7 @@ async fn as_of_lists_no_transfer_that_an_officer_stopped() {
         serde_json::from_str::<serde_json::Value>(&output).unwrap()["transfers"].clone()
     };
     let waiting = transfer(2);
-    assert_eq!(unfinished(), serde_json::json!({ waiting.to_string(): "awaiting-approval" }));
+    assert_eq!(unfinished(), serde_json::json!({ waiting.to_string(): "awaiting_approval" }));
     let stopped = Stopped { user: SECURITY_OFFICER, reason: "a wrong invoice".to_owned() };
     ledger.run(Command::StopTransfer { transfer: waiting, stopped });
     dir.update(&ledger).await;

@@ -126,8 +126,8 @@ async fn a_book_transfer_cannot_leave_out_the_account_that_pays() {
 async fn an_event_cannot_be_left_out_of_its_entry() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
-    let other = forged(&pairs, "account.hold-placed", |recorded| {
-        recorded.events.retain(|(_, event)| event.kind() != "account.hold-placed");
+    let other = forged(&pairs, "account.hold_placed", |recorded| {
+        recorded.events.retain(|(_, event)| event.kind() != "account.hold_placed");
     });
     assert_refused(&dir, &other, Fault::Violation);
 }
@@ -148,7 +148,7 @@ async fn a_signed_transaction_is_what_was_authorized() {
     let pairs = dir.pairs();
     // The command and its event contain the same, so no rule of `domain` is broken.
     let with = |change: fn(&mut AttemptSigned)| {
-        forged(&pairs, "transfer.attempt-signed", |recorded| {
+        forged(&pairs, "transfer.attempt_signed", |recorded| {
             let Command::RecordSigned { signed, .. } = &mut recorded.command else { panic!() };
             change(signed);
             recorded.events[0].1 = Event::Transfer(TransferEvent::AttemptSigned(signed.clone()));
@@ -264,7 +264,7 @@ async fn newer_and_corrupt_entries_are_distinguished() {
     let index = find(&pairs, "deposit.seen");
     for (from, to, fault) in [
         ("deposit.seen", "deposit.noticed", Fault::UnknownVersion),
-        ("see-deposit", "notice-deposit", Fault::UnknownVersion),
+        ("see_deposit", "notice-deposit", Fault::UnknownVersion),
         ("\"amount\"", "\"sum\"", Fault::Malformed),
     ] {
         let mut changed = pairs.clone();

@@ -126,8 +126,8 @@ async fn a_rolled_back_log_is_valid_and_shows_its_rollback() {
     append_missing(&SqliteLog::open(&lost).unwrap(), &abandoned).await;
     let (code, output) = run(&["diff", lost.to_str().unwrap(), log]);
     assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
-    assert!(output.contains("governance.log-rolled-back"), "{output}");
-    assert_eq!(find(&continued, "governance.log-rolled-back"), common);
+    assert!(output.contains("governance.log_rolled_back"), "{output}");
+    assert_eq!(find(&continued, "governance.log_rolled_back"), common);
 }
 
 #[tokio::test]
@@ -242,7 +242,7 @@ async fn replaced_keys_sign_for_no_later_entry() {
     ledger.pass_proposal(Subject::Users(change));
     let dir = LogDir::new(&ledger).await;
     let pairs = dir.pairs();
-    let before = find(&pairs, "governance.users-changed");
+    let before = find(&pairs, "governance.users_changed");
     let renewed = RolledBack { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
     let check = |keys: &LogKeys, size: usize| {
         let note = cosigned_for(keys, tree_head(&pairs[..size]), [1, 2, 3]);

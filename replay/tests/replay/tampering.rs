@@ -100,7 +100,7 @@ async fn only_the_next_entry_confirms_an_unknown_version() {
     let index = find(&pairs, "deposit.seen");
     for (from, to) in [
         ("deposit.seen", "deposit.teen"),
-        ("see-deposit", "sea-deposit"),
+        ("see_deposit", "sea-deposit"),
         ("\"amount\"", "\"amounts\""),
     ] {
         let mut changed = pairs.clone();
@@ -276,7 +276,7 @@ async fn approvals_are_invalid_in_a_log_with_another_beginning() {
     pairs[0].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
     let (exit_code, output) = dir.judged_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::BadSignature), "{output}");
-    assert!(output.contains("approval-signature"), "{output}");
+    assert!(output.contains("approval_signature"), "{output}");
 }
 
 #[tokio::test]

@@ -232,9 +232,9 @@ async fn a_receipt_proves_its_entry_offline() {
     let (exit_code, output) = checked(&receipt(&pairs, index, pairs.len(), &[2, 3, 4]), false);
     assert_eq!(exit_code, 0, "{output}");
     for part in [
-        "\"confirm-transfer\": {",
+        "\"confirm_transfer\": {",
         "event         transfer.confirmed of transfer-",
-        "event         account.hold-posted of account-",
+        "event         account.hold_posted of account-",
         "\"attempt\": 1",
         "signer/",
         "OK the entry",
@@ -249,7 +249,7 @@ async fn a_receipt_proves_its_entry_offline() {
     assert!(output.contains("event         transfer.confirmed of transfer-"), "{output}");
     assert!(output.contains("NOTE the receipt shows only this part"), "{output}");
     assert!(
-        !output.contains("confirm-transfer") && !output.contains("account.hold-posted"),
+        !output.contains("confirm_transfer") && !output.contains("account.hold_posted"),
         "{output}"
     );
     for (index, size) in [(0, 1), (0, 9), (7, 8), (8, 9), (index, index + 1)] {

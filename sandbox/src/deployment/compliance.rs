@@ -45,7 +45,7 @@ fn serve(binaries: &Binaries, directory: &Path) -> Process {
 /// Enrolls a service account with this Ed25519 key, and returns its id.
 pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
     let service_account = Uuid::new_v4().to_string();
-    desk.change_users(&json!({ "enroll-service-account": {
+    desk.change_users(&json!({ "enroll_service_account": {
         "id": service_account, "key": public_key, "roles": [role], "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
@@ -123,7 +123,7 @@ impl ComplianceServer {
     pub fn invite_as_officer(&self, desk: &Desk, user: &str) -> String {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
-        desk.change_users(&json!({ "change-rights": rights }));
+        desk.change_users(&json!({ "change_rights": rights }));
         format!("{}/enroll#{}", self.console, desk.invite_to_both(user).compliance)
     }
 

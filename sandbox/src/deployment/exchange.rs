@@ -176,7 +176,7 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
         "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
         "destinations": [WILDCARD_LABEL],
     });
-    let travel_rule = json!({ "cleared": { "check": "travel-rule", "max_age_s": 86_400 } });
+    let travel_rule = json!({ "cleared": { "check": "travel_rule", "max_age_s": 86_400 } });
     let mut rules = vec![
         json!({ "id": "withdrawals", "scope": withdrawals, "effect": "permit" }),
         json!({ "id": "withdrawals-travel-rule", "scope": withdrawals, "effect": travel_rule }),

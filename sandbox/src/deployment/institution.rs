@@ -181,8 +181,8 @@ impl Institution {
             (&auditor, "auditor"),
             (&officer, "officer"),
             (&administrator, "administrator"),
-            (&custodians[0], "key-custodian"),
-            (&custodians[1], "key-custodian"),
+            (&custodians[0], "key_custodian"),
+            (&custodians[1], "key_custodian"),
         ];
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = users.join("draft.json");
@@ -258,7 +258,7 @@ fn specification(
         );
     }
     text.push_str(
-        "\n[policy]\nschema = 1\nproposals-stay-open = \"1d\"\n\n[policy.confirmations]\n\
+        "\n[policy]\nschema = 1\nproposals_stay_open = \"1d\"\n\n[policy.confirmations]\n\
          bitcoin-regtest = 3\nlitecoin-regtest = 3\nbitcoin-cash-regtest = 3\nsolana-devnet = 1\n\
          tron-nile = 1\ncardano-preprod = 3\nstarknet-dev = 3\nlightning-regtest = 1\n",
     );
@@ -279,7 +279,7 @@ fn rules(text: &mut String) {
         let _ = write!(text, "\n[[policy.rule]]\nid = \"{id}\"\n{rest}\n");
     };
     rule("what-we-pay", "permit = true");
-    rule("known-places", "allowlist = { cooling-off = \"0s\" }");
+    rule("known-places", "allowlist = { cooling_off = \"0s\" }");
     let waits = format!("over = \"3 litecoin-regtest/ltc\"\ndelay = \"{WAITS_S}s\"");
     rule("large-waits", &waits);
     let others = [
@@ -296,10 +296,10 @@ fn rules(text: &mut String) {
         let asset = network.native_asset();
         let steps = format!(
             "[policy.rule.tiers]\nasset = \"{asset}\"\n\
-             tiers = [{{ up-to = \"{up_to}\", require = [\"2 of approvers\"] }}]"
+             tiers = [{{ up_to = \"{up_to}\", require = [\"2 of approvers\"] }}]"
         );
         rule(&format!("amounts-{network}"), &steps);
-        let max_fee = format!("assets = [\"{asset}\"]\nmax-fee = {{ max = \"{fee} {asset}\" }}");
+        let max_fee = format!("assets = [\"{asset}\"]\nmax_fee = {{ max = \"{fee} {asset}\" }}");
         rule(&format!("fees-{network}"), &max_fee);
     }
 }

@@ -99,13 +99,13 @@ impl Desk {
 
     /// Proposes and approves a higher max fee for a stuck transfer.
     pub fn raise_max_fee(&self, transfer: &str, max_fee: u128) {
-        let action = json!({ "raise-max-fee": { "max_fee": max_fee.to_string() } });
+        let action = json!({ "raise_max_fee": { "max_fee": max_fee.to_string() } });
         self.resolve_stuck(transfer, &action);
     }
 
     /// Proposes and approves the cancellation of a stuck transfer.
     pub fn cancel_stuck(&self, transfer: &str) {
-        self.resolve_stuck(transfer, &json!({ "cancel-on-chain": {} }));
+        self.resolve_stuck(transfer, &json!({ "cancel_on_chain": {} }));
     }
 
     /// Proposes and approves any fee bump or cancellation of a stuck transfer.

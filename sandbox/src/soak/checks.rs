@@ -123,7 +123,7 @@ pub(super) fn wallet(
             report.wrong += 1;
             broken.push(format!("{}: {transfer} was paid {times_paid} times", wallet.name));
         }
-        let Some(broadcast) = events.when(transfer, "transfer.attempt-broadcast") else { continue };
+        let Some(broadcast) = events.when(transfer, "transfer.attempt_broadcast") else { continue };
         let took = Duration::from_micros(broadcast.saturating_sub(request.since));
         if request.since < *storm {
             calm.push(took);

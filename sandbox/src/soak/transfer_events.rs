@@ -14,8 +14,8 @@ const ENDS: [&str; 9] = [
     "transfer.canceled",
     "transfer.expired",
     "transfer.stopped",
-    "transfer.canceled-on-chain",
-    "transfer.attempts-expired",
+    "transfer.canceled_on_chain",
+    "transfer.attempts_expired",
 ];
 
 /// Events that only a human writes, or a machine that found an error.
@@ -23,7 +23,7 @@ const ALARMING: [&str; 5] = [
     "key.quarantined",
     "key.halted",
     "signer.quarantined",
-    "reconciliation.discrepancy-found",
+    "reconciliation.discrepancy_found",
     "freeze.set",
 ];
 

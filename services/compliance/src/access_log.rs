@@ -21,7 +21,7 @@ pub(crate) const NO_CLIENT: ClientId = ClientId(Uuid::nil());
 
 /// An entry of the access log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AccessLogEntry {
     /// A user read a subject's data, or a single record.
     Read { user: UserId, description: String, purpose: Purpose },

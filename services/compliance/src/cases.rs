@@ -28,7 +28,7 @@ pub struct Entry {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CaseEvent {
     /// From now on, exactly these users see the case.
     Assigned(BTreeSet<UserId>),

@@ -77,7 +77,7 @@ async fn store_person(
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let (service_account, person) = intake.read::<Person>("store-person", socket, request).await?;
+    let (service_account, person) = intake.read::<Person>("store_person", socket, request).await?;
     check_names(&person)?;
     let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_person(parties, &person));
@@ -95,7 +95,7 @@ async fn store_payee(
     request: Request,
 ) -> Result<Json<Value>, Problem> {
     let (service_account, mut payee) =
-        intake.read::<PayeeRequest>("store-payee", socket, request).await?;
+        intake.read::<PayeeRequest>("store_payee", socket, request).await?;
     // Another spelling of the address must not hide what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
     payee.address = address.map_err(|error| Failure::Address(error.to_string()))?;

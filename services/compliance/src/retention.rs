@@ -60,7 +60,7 @@ impl fmt::Display for Task {
             Self::Keys => "keys",
             Self::Retention => "retention",
             Self::Requests => "requests",
-            Self::AccessLog => "access-log",
+            Self::AccessLog => "access_log",
         })
     }
 }

@@ -37,7 +37,7 @@ use marks::{ArrivalMarks, WaitingTime, is_prompt};
 
 /// The decision that starts a waiting period. The variant names are stored in the journal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum WaitStart {
     /// The approval of a transfer with a time lock.
     Transfer(TransferId),

@@ -37,7 +37,7 @@ pub use offline_sessions::FinishedOfflineSession;
 
 /// One record of the journal. The variant names are part of the on-disk format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum JournalRecord {
     /// The log was verified up to this entry, and the log copy is durable up to it.
     Verified(Head),

@@ -107,7 +107,7 @@ fn a_key_that_vault_could_reveal_or_delete_is_refused() {
         check(&client, &format!("{kind}-good")).unwrap();
         for (name, body) in [
             ("exported", json!({ "type": kind, "exportable": true })),
-            ("backed-up", json!({ "type": kind, "allow_plaintext_backup": true })),
+            ("backed_up", json!({ "type": kind, "allow_plaintext_backup": true })),
             ("derived", json!({ "type": kind, "derived": true })),
             ("other", json!({ "type": "chacha20-poly1305" })),
         ] {

@@ -16,7 +16,7 @@ fn an_entry_from_a_newer_build_is_not_reported_as_a_fork() {
     let payload = home.ledger.wire_entries().pop().unwrap().payload;
     // An unknown command, event type and stream type.
     for (current, newer) in [
-        ("\"open-account\"", "\"open-office\""),
+        ("\"open_account\"", "\"open-office\""),
         ("\"account.opened\"", "\"account.painted\""),
         ("[\"account-", "[\"office-"),
     ] {

@@ -14,7 +14,7 @@ fn sha256(file: &Path) -> String {
 }
 
 fn admit(strongroom: &Deployment, builds: &Value) {
-    strongroom.desk.change_users(&json!({"change-builds": {"builds": builds}}));
+    strongroom.desk.change_users(&json!({"change_builds": {"builds": builds}}));
 }
 
 fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
@@ -55,7 +55,7 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     let key =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": &ids[..3]});
     let refused = strongroom.desk.initiator().post("/keys", &key);
-    assert_eq!(refused.refused(), "build-not-admitted");
+    assert_eq!(refused.refused(), "build_not_admitted");
 
     // Now only one of the three participants is left, so a payment waits for the quorum.
     update(&mut strongroom, 1, &new_file);

@@ -310,7 +310,7 @@ fn the_bank_issues(contracts: &Contracts) {
     let freeze = contracts.request(bank, "usdx.blacklist", 0, "eth");
     contracts.call(&with_values(freeze, json!({ "whom": contracts.addresses["payee"] })));
     let payment = contracts.request(bank, "payee", DOLLAR, "usdx");
-    contracts.assert_refused(&payment, "destination-rejects", "the issuer has frozen");
+    contracts.assert_refused(&payment, "destination_rejects", "the issuer has frozen");
 }
 
 fn the_reserves_have_the_positions(strongroom: &Deployment) {
@@ -373,16 +373,16 @@ fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
 fn wrong_requests_are_refused(contracts: &Contracts) {
     let fund = &contracts.fund;
     let mint = contracts.request(fund, "usdx.mint", 0, "eth");
-    contracts.assert_refused(&mint, "call-invalid", "call_value_missing");
+    contracts.assert_refused(&mint, "call_invalid", "call_value_missing");
     let whole_mint = with_values(mint, json!({ "new": "1" }));
-    contracts.assert_refused(&whole_mint, "destination-rejects", "not the issuer");
+    contracts.assert_refused(&whole_mint, "destination_rejects", "not the issuer");
     let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
-    contracts.assert_refused(&wrap, "call-invalid", "call_requires_omnibus_owner");
+    contracts.assert_refused(&wrap, "call_invalid", "call_requires_omnibus_owner");
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
-    contracts.assert_refused(&payment, "destination-allowlist", "only for function calls");
+    contracts.assert_refused(&payment, "destination_allowlist", "only for function calls");
     let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");
-    contracts.assert_refused(&unlisted, "destination-allowlist", "call_function_not_found");
+    contracts.assert_refused(&unlisted, "destination_allowlist", "call_function_not_found");
 }
 
 fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
@@ -428,7 +428,7 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
         .wait("/discrepancies", TIMEOUT, |page| page["items"][0].is_object());
     let discrepancy = text(&page["items"][0], "discrepancy");
     let credit = json!({ "discrepancy": discrepancy, "amount": (50 * DOLLAR).to_string() });
-    let proposal = json!({ "subject": { "credit-discrepancy": credit } });
+    let proposal = json!({ "subject": { "credit_discrepancy": credit } });
     let response = contracts.desk.security_officer().post("/proposals", &proposal).ok();
     contracts.desk.approve(&text(&response, "proposal"));
     contracts.assert_reconciled();

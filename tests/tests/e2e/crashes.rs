@@ -175,7 +175,7 @@ fn signing_history(directory: &std::path::Path) -> Vec<Value> {
     whole
         .lines()
         .map(record)
-        .map(|mut record| record["maybe-signed"].take())
+        .map(|mut record| record["maybe_signed"].take())
         .filter(Value::is_object)
         .collect()
 }

@@ -58,7 +58,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     assert_eq!(public.len(), 64, "32 bytes: {public}");
     // Ethereum has no such signatures.
     let wallet = json!({"network": "ethereum-dev", "key": text(&response, "key")});
-    assert_eq!(client.post("/wallets", &wallet).refused(), "wallet-state");
+    assert_eq!(client.post("/wallets", &wallet).refused(), "wallet_state");
 
     let change = |strongroom: &Deployment, body: &Value, epoch: u64| {
         let client = strongroom.desk.initiator();

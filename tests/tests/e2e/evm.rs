@@ -81,7 +81,7 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     let pay = |destination| Payment { custody: custody.clone(), destination, amount, max_fee };
     let request = strongroom.desk.request(&pay(closed));
     let refused = strongroom.desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "destination-rejects");
+    assert_eq!(refused.refused(), "destination_rejects");
 
     let (transfer, proposal) = strongroom.desk.ask(&pay(wallet));
     let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);

@@ -49,7 +49,7 @@ fn an_exchange_runs_its_day_without_humans() {
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     attacker.other_wallets_pay_no_stranger();
     // Meanwhile the auto-approvers have voted on later proposals, so they have seen this one.
-    strongroom.desk.wait_for(&unordered, &["awaiting-approval"]);
+    strongroom.desk.wait_for(&unordered, &["awaiting_approval"]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
@@ -161,7 +161,7 @@ impl<'a> Attacker<'a> {
         let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "account");
         let book_transfer = |amount: u128| {
             let amount = amount.to_string();
-            json!({ "subject": { "book-transfer": {
+            json!({ "subject": { "book_transfer": {
                 "external_id": "interest", "order_date": self.today,
                 "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
             }}})
@@ -180,7 +180,7 @@ impl<'a> Attacker<'a> {
         self.store("expensive", withdrawal.clone());
         withdrawal["max_fee"] = json!(SMALL.to_string());
         let refusal = self.refusal(&withdrawal);
-        assert!(refusal.starts_with("max-fee"), "{refusal}");
+        assert!(refusal.starts_with("max_fee"), "{refusal}");
     }
 
     /// Here the attacker has the accounting system too.
@@ -189,7 +189,7 @@ impl<'a> Attacker<'a> {
         self.store("first", first.clone());
         self.strongroom.settle(NETWORK, &self.request(&first));
         let repeated = self.refusal(&self.withdrawal("first", SMALL));
-        assert!(repeated.starts_with("id-taken"), "{repeated}");
+        assert!(repeated.starts_with("id_taken"), "{repeated}");
         let second = self.withdrawal("second", LARGE);
         self.store("second", second.clone());
         let refusal = self.refusal(&second);

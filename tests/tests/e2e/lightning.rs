@@ -232,7 +232,7 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     let [taken, refused] = responses;
     let taken = taken.ok();
     let first = text(&taken, "transaction");
-    assert_eq!(refused.refused(), "payment-request");
+    assert_eq!(refused.refused(), "payment_request");
     assert!(refused.body.to_string().contains(&first), "{}", refused.body);
     desk.approve(&text(&taken, "proposal"));
     strongroom.settle(NETWORK, &first);

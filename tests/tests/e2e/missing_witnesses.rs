@@ -62,7 +62,7 @@ fn a_lost_witness_is_replaced_while_payments_continue() {
     // the only one that may be missing.
     assert_eq!(before["cosignatures"][1], json!({"threshold": 2, "needed": 3, "spare": 1}));
     let witnessing = json!({"max_age_s": 600, "outside": [witness.enrollment]});
-    strongroom.desk.change_users(&json!({"change-witnesses": witnessing}));
+    strongroom.desk.change_users(&json!({"change_witnesses": witnessing}));
     strongroom.desk.retire_signer(&lost);
     assert_eq!(client.get("/users").ok()["witnessing"], witnessing);
 

@@ -64,7 +64,7 @@ fn assert_trace_is_complete(trace: &Value, transfer: &str) {
     let (whole, parts) = spans.split_first().unwrap();
     assert_eq!(whole["attributes"][0]["value"]["stringValue"], "transfer.confirmed");
     let names: Vec<_> = parts.iter().map(|span| text(span, "name")).collect();
-    for name in ["request-transfer", "cast-vote", "record-signed", "sign round 1"] {
+    for name in ["request_transfer", "cast_vote", "record_signed", "sign round 1"] {
         assert!(names.iter().any(|present| present == name), "no {name} in {names:?}");
     }
     let ids: BTreeSet<_> = spans.iter().map(|span| text(span, "spanId")).collect();

@@ -173,7 +173,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
 fn is_refused_as_conflict(strongroom: &Deployment) {
     let has_refused = |signer: &SignerProcess| {
         let log = std::fs::read_to_string(signer.log()).unwrap();
-        log.contains("signer-attempt-conflict")
+        log.contains("signer_attempt_conflict")
     };
     let started = std::time::Instant::now();
     while strongroom.signers.iter().filter(|signer| has_refused(signer)).count() < 2 {

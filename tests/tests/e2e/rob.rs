@@ -29,7 +29,7 @@ server stop
 cp -a /var/lib/strongroom /tmp/before
 sqlite3 /var/lib/strongroom/log.db "DROP TRIGGER entries_stay;
   UPDATE entries SET payload = CAST(replace(CAST(payload AS TEXT), '500000000', '900000000') AS BLOB)
-  WHERE CAST(payload AS TEXT) LIKE '%see-deposit%'"
+  WHERE CAST(payload AS TEXT) LIKE '%see_deposit%'"
 refused server start
 grep 'the log is corrupt' server.log
 rm -r /var/lib/strongroom/*

@@ -80,7 +80,7 @@ pub(super) fn rotate_to(
         });
         client.post("/proposals", &json!({ "subject": { "rotate": rotation } }))
     };
-    assert_eq!(propose(&custody.wallet, 1_000).refused(), "rotation-invalid");
+    assert_eq!(propose(&custody.wallet, 1_000).refused(), "rotation_invalid");
     let proposal = text(&propose(successor, max_fee).ok(), "proposal");
     strongroom.desk.approve(&proposal);
     let retired = |strongroom: &Deployment| key_state(strongroom, &custody.key) == "retired";
@@ -100,7 +100,7 @@ pub(super) fn rotate_to(
     let address = json!({"account": custody.account});
     let derive = format!("/wallets/{}/addresses", custody.wallet);
     let refused = client.post(&derive, &address);
-    assert_eq!(refused.refused(), "wallet-rotated");
+    assert_eq!(refused.refused(), "wallet_rotated");
     // A late deposit at the old address belongs to the same account, and is also moved.
     // The rotation transfer's fee takes a part of it, but never half.
     let want = held(strongroom, successor) + amount / 2;

@@ -149,12 +149,12 @@ fn pay_despite_memos(networks: Networks) {
     let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let request = desk.request_token(&payment, token);
     for path in ["/transactions/preview", "/transactions"] {
-        assert_eq!(desk.initiator().post(path, &request).refused(), "destination-rejects");
+        assert_eq!(desk.initiator().post(path, &request).refused(), "destination_rejects");
     }
     demand(false);
     let mut cheap = request.clone();
     cheap["max_fee"] = json!("5000");
-    assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max-fee");
+    assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max_fee");
 
     // The payee demands it again before the payment is approved, so no signer signs.
     let response = desk.initiator().post("/transactions", &request).ok();
@@ -181,7 +181,7 @@ fn a_payment_to_a_tokens_account_is_refused() {
     strongroom.deposit(&custody, deposit);
     let request = strongroom.desk.request(&Payment { custody, destination: mint, amount, max_fee });
     let refused = strongroom.desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "destination-rejects");
+    assert_eq!(refused.refused(), "destination_rejects");
     strongroom.stop();
 }
 

@@ -211,7 +211,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
             Payment { destination: strongroom.stranger_address(*network), ..payment.clone() };
         let client = strongroom.desk.initiator();
         let refused = client.post("/transactions", &strongroom.desk.request(&stranger));
-        assert_eq!(refused.refused(), "destination-allowlist");
+        assert_eq!(refused.refused(), "destination_allowlist");
         heard.push(refused.body.to_string());
         heard.extend(an_initiator_cannot_approve_their_own_request(&strongroom, &payment));
         heard.push(repeated_requests_get_the_same_response(&strongroom, &payment));
@@ -263,7 +263,7 @@ fn an_initiator_cannot_approve_their_own_request(
     let client = desk.client(initiator);
     let response = client.post("/transactions", &desk.request(payment)).ok();
     let refusal = desk.approve_as(initiator, &text(&response, "proposal")).unwrap_err();
-    assert!(refusal.contains("maker-checker"), "{refusal}");
+    assert!(refusal.contains("maker_checker"), "{refusal}");
     let transfer = text(&response, "transaction");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));
     assert!((400..500).contains(&early.status), "signing before the quorum: {early:?}");

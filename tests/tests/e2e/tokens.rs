@@ -187,7 +187,7 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     for mode in [Mode::Paused, Mode::ReturnsFalse] {
         strongroom.networks.ethereum.behave(&held.contract, mode);
         let refused = desk.initiator().post("/transactions", &request);
-        assert_eq!(refused.refused(), "destination-rejects", "{mode:?}");
+        assert_eq!(refused.refused(), "destination_rejects", "{mode:?}");
     }
     strongroom.networks.ethereum.behave(&held.contract, Mode::Usual);
     let response = desk.initiator().post("/transactions", &request).ok();
@@ -227,20 +227,20 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let mut request = desk.request_token(&held.payment(), held.token);
     request["asset"] = json!(format!("{network}/usdy"));
     let refused = desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "token-unknown");
+    assert_eq!(refused.refused(), "token_unknown");
 
     // Another client's account doesn't pay, and the client's own has too little.
     let stranger = desk.custody(network);
     let mut request = desk.request_token(&held.payment(), held.token);
     request["fee_account"] = json!(stranger.account);
     let refused = desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "fee-account");
+    assert_eq!(refused.refused(), "fee_account");
     let coins = desk.in_token(&stranger, held.token);
     strongroom.deposit_token(&coins, &held.contract, DEPOSITED);
     let payment = Payment { custody: coins, ..held.payment() };
     let request = strongroom.desk.request_token(&payment, held.token);
     let refused = strongroom.desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "account-overdraw");
+    assert_eq!(refused.refused(), "account_overdraw");
 
     // A third party sends tokens with the same symbol. No account is credited, and users can see
     // where they came from.

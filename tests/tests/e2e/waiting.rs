@@ -28,7 +28,7 @@ fn a_large_withdrawal_can_be_stopped_during_its_time_lock() {
     strongroom.settle(NETWORK, &small);
     strongroom.settle(NETWORK, &paid);
     let late = officer.post(&format!("/transactions/{paid}/stop"), &reason);
-    assert_eq!(late.refused(), "transfer-state");
+    assert_eq!(late.refused(), "transfer_state");
     strongroom.audit_and_stop();
 }
 
@@ -106,10 +106,10 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     let discrepancies = officer.wait("/discrepancies", TIMEOUT, has_items);
     let discrepancy = text(&discrepancies["items"][0], "discrepancy");
     let more = json!({ "discrepancy": discrepancy, "amount": (paid + 1).to_string() });
-    let more = officer.post("/proposals", &json!({ "subject": { "credit-discrepancy": more } }));
-    assert_eq!(more.refused(), "discrepancy-state");
+    let more = officer.post("/proposals", &json!({ "subject": { "credit_discrepancy": more } }));
+    assert_eq!(more.refused(), "discrepancy_state");
     let credit = json!({ "discrepancy": discrepancy, "amount": paid.to_string() });
-    let credit = json!({ "subject": { "credit-discrepancy": credit } });
+    let credit = json!({ "subject": { "credit_discrepancy": credit } });
     let response = officer.post("/proposals", &credit).ok();
     strongroom.desk.approve(&text(&response, "proposal"));
     strongroom.desk.await_available(&custody.account, 2 * paid);

@@ -96,10 +96,10 @@ impl Scenario for Sweep {
     async fn check(&self, log: &FaultyLog) {
         // The gas, and the token.
         log.assert_counts(&[
-            ("transfer.internal-requested", 2),
-            ("transfer.attempt-authorized", 2),
-            ("transfer.attempt-signed", 2),
-            ("transfer.attempt-broadcast", 2),
+            ("transfer.internal_requested", 2),
+            ("transfer.attempt_authorized", 2),
+            ("transfer.attempt_signed", 2),
+            ("transfer.attempt_broadcast", 2),
             ("transfer.confirmed", 2),
         ])
         .await;
@@ -135,6 +135,6 @@ impl Scenario for Frozen {
 
     async fn check(&self, log: &FaultyLog) {
         // The gas and the token of the other address.
-        log.assert_counts(&[("transfer.internal-requested", 2), ("transfer.confirmed", 2)]).await;
+        log.assert_counts(&[("transfer.internal_requested", 2), ("transfer.confirmed", 2)]).await;
     }
 }

@@ -80,7 +80,7 @@ impl Scenario for Ceremony {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        let by_each = [("key.round-published", 2), ("key.confirmed", 2)];
+        let by_each = [("key.round_published", 2), ("key.confirmed", 2)];
         log.assert_counts(&by_each).await;
         log.assert_counts(&[("key.activated", 1), ("key.proven", 1)]).await;
     }
@@ -116,8 +116,8 @@ impl Scenario for Refresh {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("key.change-retried", 0), ("key.change-failed", 0)]).await;
-        log.assert_counts(&[("key.epoch-confirmed", 2), ("key.epoch-advanced", 1)]).await;
+        log.assert_counts(&[("key.change_retried", 0), ("key.change_failed", 0)]).await;
+        log.assert_counts(&[("key.epoch_confirmed", 2), ("key.epoch_advanced", 1)]).await;
         // Once with the shares of before.
         log.assert_counts(&[("key.proven", 2)]).await;
     }

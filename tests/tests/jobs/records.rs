@@ -394,7 +394,7 @@ impl Scenario for Discrepancies {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("reconciliation.discrepancy-found", 1)]).await;
+        log.assert_counts(&[("reconciliation.discrepancy_found", 1)]).await;
         assert_eq!(self.alerts.lock().unwrap().len(), 1);
     }
 }

@@ -127,7 +127,7 @@ impl Scenario for ProofOfReserves {
             ("reserves.committed", 1),
             ("reserves.counted", 1),
             ("reserves.proven", 1),
-            ("reconciliation.discrepancy-found", 0),
+            ("reconciliation.discrepancy_found", 0),
         ])
         .await;
     }

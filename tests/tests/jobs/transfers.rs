@@ -1,4 +1,4 @@
-//! Scenarios of the jobs that work with nodes: `blocks`, `transfers` and `internal-transfers`. Each runs many times. Another call of
+//! Scenarios of the jobs that work with nodes: `blocks`, `transfers` and `internal_transfers`. Each runs many times. Another call of
 //! the jobs fails each time (`main.rs`), and in the end everything must have happened once.
 
 use super::cluster::SignerCluster;
@@ -415,8 +415,8 @@ impl Scenario for SignedPayment {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.attempt-broadcast", 1), ("transfer.confirmed", 1)]).await;
-        log.assert_counts(&[("account.hold-posted", 1)]).await;
+        log.assert_counts(&[("transfer.attempt_broadcast", 1), ("transfer.confirmed", 1)]).await;
+        log.assert_counts(&[("account.hold_posted", 1)]).await;
     }
 }
 
@@ -457,7 +457,7 @@ impl Scenario for UndonePayment {
 
     async fn check(&self, log: &FaultyLog) {
         log.assert_counts(&[("transfer.reverted", 1), ("transfer.confirmed", 2)]).await;
-        log.assert_counts(&[("account.hold-posted", 2), ("wallet.reservation-restored", 1)]).await;
+        log.assert_counts(&[("account.hold_posted", 2), ("wallet.reservation_restored", 1)]).await;
     }
 }
 
@@ -551,7 +551,7 @@ impl Scenario for LostNonce {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.attempt-broadcast", 0), ("transfer.failed", 0)]).await;
+        log.assert_counts(&[("transfer.attempt_broadcast", 0), ("transfer.failed", 0)]).await;
     }
 }
 
@@ -613,7 +613,7 @@ impl Scenario for SignedTwice {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.attempt-found", 1), ("transfer.confirmed", 1)]).await;
+        log.assert_counts(&[("transfer.attempt_found", 1), ("transfer.confirmed", 1)]).await;
     }
 }
 
@@ -656,9 +656,9 @@ impl SignersAndNode {
 
     /// Asserts that one attempt was authorized, signed and submitted, and that its chain has one transaction.
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.attempt-authorized", 1), ("transfer.attempt-signed", 1)])
+        log.assert_counts(&[("transfer.attempt_authorized", 1), ("transfer.attempt_signed", 1)])
             .await;
-        log.assert_counts(&[("transfer.attempt-broadcast", 1), ("transfer.confirmed", 1)]).await;
+        log.assert_counts(&[("transfer.attempt_broadcast", 1), ("transfer.confirmed", 1)]).await;
         assert_eq!(self.chain.count(), 1);
     }
 }
@@ -688,7 +688,7 @@ impl Scenario for Payment {
 
     async fn check(&self, log: &FaultyLog) {
         self.payer.check(log).await;
-        log.assert_counts(&[("account.hold-posted", 1)]).await;
+        log.assert_counts(&[("account.hold_posted", 1)]).await;
     }
 }
 
@@ -711,7 +711,7 @@ async fn pay_with_invalid_parts(count: usize) -> FaultyLog {
 fn no_signer_is_accused_of_one_invalid_partial_signature() {
     simulate(async {
         let log = pay_with_invalid_parts(1).await;
-        log.assert_counts(&[("key.quarantined", 0), ("transfer.attempt-signed", 1)]).await;
+        log.assert_counts(&[("key.quarantined", 0), ("transfer.attempt_signed", 1)]).await;
     });
 }
 
@@ -720,7 +720,7 @@ fn no_signer_is_accused_of_one_invalid_partial_signature() {
 fn a_second_invalid_session_quarantines_the_key() {
     simulate(async {
         let log = pay_with_invalid_parts(3).await;
-        log.assert_counts(&[("key.quarantined", 1), ("transfer.attempt-signed", 0)]).await;
+        log.assert_counts(&[("key.quarantined", 1), ("transfer.attempt_signed", 0)]).await;
     });
 }
 
@@ -754,7 +754,7 @@ impl Scenario for RotationTransfer {
 
     async fn check(&self, log: &FaultyLog) {
         self.payer.check(log).await;
-        log.assert_counts(&[("transfer.internal-requested", 1), ("wallet.transfer-posted", 1)])
+        log.assert_counts(&[("transfer.internal_requested", 1), ("wallet.transfer_posted", 1)])
             .await;
         log.assert_counts(&[("key.retired", 1)]).await;
     }

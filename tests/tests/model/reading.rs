@@ -100,7 +100,7 @@ impl Reading {
     fn note_event(&mut self, happened: &RecordedEvent<'_>) {
         let fields: Value = serde_json::from_slice(&happened.event.encode().unwrap()).unwrap();
         let kind = happened.event.kind();
-        let posted = kind == "account.posted" || kind == "account.hold-posted";
+        let posted = kind == "account.posted" || kind == "account.hold_posted";
         for entry in fields["entries"].as_array().into_iter().flatten().filter(|_| posted) {
             let amount: u128 = entry["amount"].as_str().unwrap().parse().unwrap();
             if kind == "account.posted" {
@@ -215,7 +215,7 @@ impl Question {
                     (0..cast::APPROVERS).find(|number| cast::approver(*number).to_string() == user);
                 self.approvals |= number.map_or(0, bit);
             }
-            "proposal.quorum-reached" => self.reached = Some(cast::tick(time)),
+            "proposal.quorum_reached" => self.reached = Some(cast::tick(time)),
             _ => {}
         }
     }
@@ -225,34 +225,34 @@ impl Life {
     fn note(&mut self, kind: &str, fields: &Value, position: u16) {
         match kind {
             "transfer.requested" => self.requested = true,
-            "transfer.attempt-authorized" | "transfer.return-authorized" => {
-                let returns = kind == "transfer.return-authorized";
+            "transfer.attempt_authorized" | "transfer.return_authorized" => {
+                let returns = kind == "transfer.return_authorized";
                 if returns != self.returns {
                     (self.returns, self.refused) = (returns, 0);
                 }
                 self.attempts += 1;
             }
-            "transfer.attempt-signed" => self.paid |= !self.returns,
-            "transfer.attempt-refused" => {
+            "transfer.attempt_signed" => self.paid |= !self.returns,
+            "transfer.attempt_refused" => {
                 let signer = fields["signer"].as_str().unwrap();
                 let number =
                     (0..cast::SIGNERS).find(|number| cast::signer(*number).to_string() == signer);
                 self.refused |= number.map_or(0, bit);
             }
-            "transfer.cancellation-approved" => self.canceled_on_chain = true,
-            "account.hold-placed" => self.hold.placed += 1,
-            "account.hold-voided" => self.hold.freed += 1,
-            "account.hold-posted" => self.hold.spent += 1,
-            "wallet.utxos-reserved" => self.utxos.placed += 1,
-            "wallet.utxos-released" => self.utxos.freed += 1,
-            "wallet.utxos-spent" => self.utxos.spent += 1,
+            "transfer.cancellation_approved" => self.canceled_on_chain = true,
+            "account.hold_placed" => self.hold.placed += 1,
+            "account.hold_voided" => self.hold.freed += 1,
+            "account.hold_posted" => self.hold.spent += 1,
+            "wallet.utxos_reserved" => self.utxos.placed += 1,
+            "wallet.utxos_released" => self.utxos.freed += 1,
+            "wallet.utxos_spent" => self.utxos.spent += 1,
             _ => {
                 let end = match kind {
                     "transfer.refused" | "transfer.rejected" | "transfer.canceled"
                     | "transfer.expired" | "transfer.stopped" => TransferEnd::CalledOff,
                     "transfer.failed" => TransferEnd::Failed,
                     "transfer.confirmed" => TransferEnd::Confirmed,
-                    "transfer.canceled-on-chain" => TransferEnd::CanceledOnChain,
+                    "transfer.canceled_on_chain" => TransferEnd::CanceledOnChain,
                     _ => return,
                 };
                 (self.end, self.ended_at) = (Some(end), position);

@@ -32,7 +32,7 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let blocking = withdrawal(&wallet, 800);
     bus.execute(blocking.clone()).await.unwrap();
     let refused = bus.execute(keyed(&wallet, 500, "k", "body")).await.unwrap_err();
-    assert_eq!(refused_by(&refused), "account-overdraw");
+    assert_eq!(refused_by(&refused), "account_overdraw");
     let proposal = proposal_of(&blocking);
     bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
     let again = bus.execute(keyed(&wallet, 500, "k", "body")).await.unwrap_err();
@@ -63,7 +63,7 @@ async fn a_key_of_invalid_length_is_refused_and_the_bus_continues() {
     for key in [String::new(), "k".repeat(256)] {
         let request = keyed(&wallet, 700, &key, "body");
         let refused = bus.execute(request).await.unwrap_err();
-        assert_eq!(refused_by(&refused), "entry-size");
+        assert_eq!(refused_by(&refused), "entry_size");
     }
     assert_eq!(bus.log().head(), head);
     let longest = keyed(&wallet, 700, &"k".repeat(255), "body");

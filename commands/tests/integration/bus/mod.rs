@@ -88,7 +88,7 @@ async fn a_command_and_its_events_are_one_entry() {
     let recorded = strongroom_commands::recorded(last).unwrap();
     assert_eq!(recorded.command, request.command);
     let kinds: BTreeSet<_> = recorded.each().map(|happened| happened.event.kind()).collect();
-    for kind in ["transfer.requested", "account.hold-placed", "proposal.opened"] {
+    for kind in ["transfer.requested", "account.hold_placed", "proposal.opened"] {
         assert!(kinds.contains(kind), "{kinds:?}");
         assert!(outcome.has(kind));
     }
@@ -140,7 +140,7 @@ async fn a_refusal_leaves_nothing_behind() {
     let head = bus.log().head();
     let before = bus.read(Clone::clone);
     let refused = bus.execute(withdrawal(&wallet, 1000)).await.unwrap_err();
-    assert_eq!(refused_by(&refused), "account-overdraw");
+    assert_eq!(refused_by(&refused), "account_overdraw");
     assert_eq!(bus.log().head(), head);
     assert_eq!(bus.read(Clone::clone), before);
 }
@@ -157,7 +157,7 @@ async fn an_address_that_signers_would_refuse_is_not_committed() {
     };
     let derive = Command::DeriveAddress { wallet: wallet.id, derived };
     let refused = bus.try_run(derive).await.unwrap_err();
-    assert_eq!(refused_by(&refused), "signer-address");
+    assert_eq!(refused_by(&refused), "signer_address");
     assert_eq!(bus.read(Clone::clone), before);
     assert_replays(&bus).await;
 }
@@ -182,7 +182,7 @@ async fn a_command_too_large_for_an_entry_is_refused() {
     let published = RoundPublished { signer: signer(1), epoch: 1, round: 1, package };
     let too_large = Command::PublishRound { key, published };
     let refused = bus.try_run(too_large).await.unwrap_err();
-    assert_eq!(refused_by(&refused), "entry-size");
+    assert_eq!(refused_by(&refused), "entry_size");
     bus.execute(withdrawal(&wallet, 500)).await.unwrap();
     assert_replays(&bus).await;
 }
@@ -267,7 +267,7 @@ async fn a_proposal_has_no_approval_message_before_it_is_durable() {
     assert!(futures::poll!(&mut asking).is_pending());
     assert!(bus.read(|state| state.opened_at.contains_key(&proposal)));
     let missing = message_text(&bus, proposal).unwrap_err();
-    assert_eq!(missing.code.id(), "proposal-not-open");
+    assert_eq!(missing.code.id(), "proposal_not_open");
     assert!(bus.read_settled(|_| ()).is_none());
 }
 
@@ -279,7 +279,7 @@ async fn an_approval_message_names_the_entry_that_opened_its_proposal() {
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
     let missing = message_text(&bus, proposal).unwrap_err();
-    assert_eq!(missing.code.id(), "proposal-not-open");
+    assert_eq!(missing.code.id(), "proposal_not_open");
     // Other entries are appended together with it.
     let first = withdrawal(&wallet, 1);
     let second = withdrawal(&wallet, 2);

@@ -24,7 +24,7 @@ async fn simultaneous_requests_never_overdraw_an_account() {
         for response in join_all(racing).await {
             match response.unwrap() {
                 Ok(_) => granted += 1,
-                Err(error) => assert_eq!(refused_by(&error), "account-overdraw"),
+                Err(error) => assert_eq!(refused_by(&error), "account_overdraw"),
             }
         }
         assert_eq!((granted, available(&bus, &wallet)), (10, 1));
@@ -143,7 +143,7 @@ async fn running_requests_fail_when_the_bus_stops() {
 /// open this log.
 async fn refused_with(bus: &Bus, event: &str) -> String {
     let last = bus.log().head();
-    let payload = format!("[\"open-reserves\",{event}]").into_bytes();
+    let payload = format!("[\"open_reserves\",{event}]").into_bytes();
     let entries = vec![encode_entry(last, bus.now(), "stranger", payload)];
     bus.log().append(Append { entries, idempotency: None }).await.unwrap();
     let opened = Bus::open(bus.log(), clock).await.map(drop);
@@ -158,7 +158,7 @@ async fn a_log_that_cannot_be_applied_is_not_served() {
     let account = wallet.account;
     let transfer = Uuid::now_v7();
     let event =
-        format!("[\"account-{account}\",\"account.hold-voided\",{{\"transfer\":\"{transfer}\"}}]");
+        format!("[\"account-{account}\",\"account.hold_voided\",{{\"transfer\":\"{transfer}\"}}]");
     let reason = refused_with(&bus, &event).await;
     assert!(reason.contains("the log is corrupt"), "{reason}");
 }

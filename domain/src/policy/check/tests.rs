@@ -292,7 +292,7 @@ fn values_beyond_a_limit_are_refused() {
         |p| p.prices.as_mut().expect("a source").max_age_s = MAX_PRICE_S + 1,
         |p| p.rules.push(p.rules[0].clone()),
         |p| p.rules.push(rule("permit", RuleEffect::Permit)),
-        |p| p.rules.push(rule("maker-not-checker", RuleEffect::Forbid)),
+        |p| p.rules.push(rule("maker_not_checker", RuleEffect::Forbid)),
         |p| p.rules.push(scoped("x", above(1), RuleEffect::Permit)),
         |p| velocity(p, 3_599, ONE),
         |p| velocity(p, MAX_WINDOW_S + 1, ONE),

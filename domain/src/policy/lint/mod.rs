@@ -14,7 +14,7 @@ mod tests;
 
 /// The category of a [`LintFinding`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum FindingKind {
     /// The rule applies to no transfer that could pass.
     CanNeverFire,
@@ -31,7 +31,7 @@ pub enum FindingKind {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LintFinding {
-    /// What the finding is about: a rule's ID, `book-transfers`, `token-<symbol>` or
+    /// What the finding is about: a rule's ID, `book_transfers`, `token-<symbol>` or
     /// `network-<name>`.
     pub rule: Label,
     /// The category of the problem.
@@ -83,7 +83,7 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     }
     let reason = reasons::book_transfers_unlimited();
     Some(LintFinding {
-        rule: Label::try_from("book-transfers".to_owned()).ok()?,
+        rule: Label::try_from("book_transfers".to_owned()).ok()?,
         kind: FindingKind::Hole,
         reason,
     })

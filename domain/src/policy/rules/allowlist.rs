@@ -14,7 +14,7 @@ pub struct Allowlist {
 
 /// [`Allowlist`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) struct AllowlistText {
     cooling_off: TimeSpan,
 }

@@ -108,7 +108,7 @@ mod tests {
         let more = scoped("x-retail", scope.clone(), Approvals { require });
         input.passes(&policy([more]));
         // These are the fixture's only rules that require approvals and limit this transfer's fee.
-        for (index, refused) in [(1, "approvals"), (2, "max-fee")] {
+        for (index, refused) in [(1, "approvals"), (2, "max_fee")] {
             let mut only_retail = policy([]);
             only_retail.rules[index].scope = scope.clone();
             input.is_refused(&only_retail, refused);
@@ -132,12 +132,12 @@ mod tests {
         let input = TestTransfer::new();
         let mut lax = policy([]);
         lax.rules.remove(1);
-        assert_eq!(input.refused(&lax), ["approvals", "maker-not-checker"]);
+        assert_eq!(input.refused(&lax), ["approvals", "maker_not_checker"]);
         let denial = input.ask(&lax).allowed().unwrap_err().reason;
         assert_eq!(denial.cause(), Some(&crate::reasons::no_approval_rule()));
         lax.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
         input.is_refused(&lax, "approvals");
         let unknown = rule("x-ghosts", Approvals { require: vec![ask(2, "ghosts")] });
-        assert_eq!(input.refused(&policy([unknown])), ["approvals", "maker-not-checker"]);
+        assert_eq!(input.refused(&policy([unknown])), ["approvals", "maker_not_checker"]);
     }
 }

@@ -1,4 +1,4 @@
-//! The `book-velocity` rule: limits how much book transfers (off-chain transfers between accounts)
+//! The `book_velocity` rule: limits how much book transfers (off-chain transfers between accounts)
 //! may debit within a rolling window.
 //!
 //! Book transfers are counted separately from withdrawals, because a day's trading volume is far
@@ -232,7 +232,7 @@ mod tests {
     fn the_linter_reports_book_transfers_without_a_limit() {
         let is_reported = |rules: Vec<PolicyRule>| {
             let policy = Policy { book_transfers: vec![ask(2, "desk")], ..policy(rules) };
-            lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("book-transfers"))
+            lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("book_transfers"))
         };
         assert!(is_reported(Vec::new()));
         assert!(!is_reported(vec![rule("x-books", limit(LimitPer::All, 1))]));

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// The longest time that a rule may accept a screening result for: one year.
 pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
-/// The maximum age of a screening result if the policy file omits `max-age`: one day.
+/// The maximum age of a screening result if the policy file omits `max_age`: one day.
 const DEFAULT_SCREENING_AGE_S: u64 = 86_400;
 
 /// Requires a screening check to clear each transfer and deposit in the rule's scope.
@@ -33,7 +33,7 @@ pub struct Cleared {
 
 /// [`Cleared`] as written in a policy file.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) struct ClearedText {
     check: ScreeningCheck,
     #[serde(default, skip_serializing_if = "Option::is_none")]

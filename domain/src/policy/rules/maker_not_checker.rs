@@ -1,4 +1,4 @@
-//! The `maker-not-checker` rule: the initiator of a transfer can't approve it.
+//! The `maker_not_checker` rule: the initiator of a transfer can't approve it.
 //!
 //! This is a built-in check that is always enforced. The rule only lets a policy state it
 //! explicitly, so it always passes.
@@ -30,7 +30,7 @@ mod tests {
         let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
         input.passes(&asks_everybody);
         input.initiator = UserId(id(1));
-        input.is_refused(&asks_everybody, "maker-not-checker");
+        input.is_refused(&asks_everybody, "maker_not_checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
         assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().code, ErrorCode::MakerChecker);
     }

@@ -1,4 +1,4 @@
-//! The `max-balance` rule: caps a wallet's balance, and therefore the size of a single withdrawal.
+//! The `max_balance` rule: caps a wallet's balance, and therefore the size of a single withdrawal.
 //!
 //! The rule also configures rebalancing between tiers. The server moves the excess to a colder
 //! wallet without approval, and requests a *refill* from that wallet, which needs approval, when
@@ -93,7 +93,7 @@ impl RuleKind for MaxBalance {
         Some(self.asset)
     }
 
-    /// Warns if no `own-wallets` rule stops the colder wallet from paying external destinations.
+    /// Warns if no `own_wallets` rule stops the colder wallet from paying external destinations.
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, Reason)> {
         let colder = &self.colder;
         let is_closed = |other: &PolicyRule| {

@@ -1,4 +1,4 @@
-//! The `max-fee` rule: caps the network fee that a transfer may offer.
+//! The `max_fee` rule: caps the network fee that a transfer may offer.
 //!
 //! A transfer is refused unless at least one such rule applies to it.
 
@@ -89,7 +89,7 @@ mod tests {
             let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
             policy_facts(&policy([
                 max_fee("fee", asset, 10),
-                rule("max-balance", max_balance(asset, 10)),
+                rule("max_balance", max_balance(asset, 10)),
                 rule("tiers", Tiers { measure: Measure::AssetAmount(asset), tiers }),
                 rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
                 scoped("threshold", over, RuleEffect::Forbid),
@@ -97,7 +97,7 @@ mod tests {
         };
         let on_ethereum = sentences(Network::ETHEREUM);
         let on_arbitrum = sentences(Network::ARBITRUM);
-        for id in ["fee", "max-balance", "tiers", "velocity", "threshold"] {
+        for id in ["fee", "max_balance", "tiers", "velocity", "threshold"] {
             let name = format!("rule {id}");
             assert_ne!(on_ethereum[&name], on_arbitrum[&name]);
         }
@@ -112,6 +112,6 @@ mod tests {
         input.intent.max_fee = Amount::ZERO;
         let mut uncapped = policy([]);
         uncapped.rules.remove(2);
-        input.is_refused(&uncapped, "max-fee");
+        input.is_refused(&uncapped, "max_fee");
     }
 }

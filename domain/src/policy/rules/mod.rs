@@ -215,7 +215,7 @@ macro_rules! rules {
 
         /// A rule as written in a policy file (`[[rule]]`).
         #[derive(Default, Serialize, Deserialize)]
-        #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+        #[serde(rename_all = "snake_case", deny_unknown_fields)]
         pub struct RuleText {
             id: Option<Label>,
             $(#[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -276,19 +276,19 @@ rules! {
     without_parameters {
         "permit" = permit::Permit, Policy;
         "forbid" = forbid::Forbid, Policy;
-        "maker-not-checker" = maker_not_checker::MakerNotChecker, MakerChecker;
-        "own-wallets" = own_wallets::OwnWallets, Policy;
+        "maker_not_checker" = maker_not_checker::MakerNotChecker, MakerChecker;
+        "own_wallets" = own_wallets::OwnWallets, Policy;
     }
     with_parameters {
         "allowlist" = allowlist::Allowlist, DestinationAllowlist;
         "tiers" = tiers::Tiers, AmountTier;
         "approvals" = approvals::Approvals, Policy;
         "velocity" = velocity::Velocity, Policy;
-        "book-velocity" = book_velocity::BookVelocity, Policy;
+        "book_velocity" = book_velocity::BookVelocity, Policy;
         "hours" = hours::Hours, Policy;
         "delay" = delay::Delay, Policy;
-        "max-fee" = max_fee::MaxFee, MaxFee;
-        "max-balance" = max_balance::MaxBalance, Policy;
+        "max_fee" = max_fee::MaxFee, MaxFee;
+        "max_balance" = max_balance::MaxBalance, Policy;
         "cleared" = cleared::Cleared, Policy;
         "compromise" = on_compromise::Compromise, Policy;
     }

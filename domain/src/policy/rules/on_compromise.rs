@@ -15,7 +15,7 @@ pub struct Compromise {
 
 /// The response to a compromised participant of a wallet's key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum OnCompromise {
     /// The remaining participants may refresh their shares without it. Addresses stay the same.
     Refresh,

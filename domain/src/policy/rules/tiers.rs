@@ -24,7 +24,7 @@ pub struct Tiers {
 
 /// The unit of the tiers' limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Measure {
     /// Base units of this asset. The rule doesn't apply to other assets.
     AssetAmount(Asset),
@@ -46,7 +46,7 @@ pub struct ApprovalTier {
 
 /// [`Tiers`] as written in a policy file. Exactly one of `asset` and `by_value` must be set.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) struct TiersText {
     asset: Option<Asset>,
     by_value: Option<bool>,
@@ -54,7 +54,7 @@ pub(super) struct TiersText {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct ApprovalTierText {
     up_to: String,
     require: Vec<String>,

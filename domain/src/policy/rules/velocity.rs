@@ -36,7 +36,7 @@ pub struct Velocity {
 
 /// How a velocity limit groups transfers. Each group has its own sum.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum LimitPer {
     /// One sum per source wallet.
     Wallet,
@@ -53,7 +53,7 @@ pub enum LimitPer {
 /// The quantity that a velocity rule limits, and its maximum.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum VelocityLimit {
     /// An amount in base units. The rule doesn't apply to other assets.
     Amount { asset: Asset, units: Amount },

@@ -1,4 +1,4 @@
-//! The `accept-list` proposal: compliance officers accept a sanctions list file that would
+//! The `accept_list` proposal: compliance officers accept a sanctions list file that would
 //! otherwise be rejected, because it is older than the last one or omits many of its entries.
 
 use super::prelude::*;

@@ -1,4 +1,4 @@
-//! The `admit-counterparty` proposal: compliance officers admit a counterparty VASP (virtual asset
+//! The `admit_counterparty` proposal: compliance officers admit a counterparty VASP (virtual asset
 //! service provider), with which the compliance server then exchanges Travel Rule messages.
 
 use super::prelude::*;

@@ -1,4 +1,4 @@
-//! The `book-transfer` proposal: moves balances between accounts for trades, fees, interest and
+//! The `book_transfer` proposal: moves balances between accounts for trades, fees, interest and
 //! payments between clients.
 //!
 //! A book transfer changes what clients are owed, but involves no on-chain transaction. The

@@ -1,4 +1,4 @@
-//! The `cancel-on-chain` proposal: abandons an in-flight transfer and returns its funds to the
+//! The `cancel_on_chain` proposal: abandons an in-flight transfer and returns its funds to the
 //! wallet.
 //!
 //! Normally, signers then sign a *cancellation*: a transaction that conflicts with the payment. If

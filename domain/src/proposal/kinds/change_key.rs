@@ -1,4 +1,4 @@
-//! The `change-key` proposal: refreshes the shares of a threshold key, or reshares it among
+//! The `change_key` proposal: refreshes the shares of a threshold key, or reshares it among
 //! different participants. The public key stays the same.
 
 use super::prelude::*;

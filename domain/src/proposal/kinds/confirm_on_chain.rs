@@ -1,4 +1,4 @@
-//! The `confirm-on-chain` proposal: compliance officers attest a fact in place of unresponsive
+//! The `confirm_on_chain` proposal: compliance officers attest a fact in place of unresponsive
 //! observers.
 //!
 //! Observers are independent services that verify the server's claims about a chain with their own

@@ -1,4 +1,4 @@
-//! The `credit-discrepancy` proposal: credits a client with a surplus, meaning funds that a wallet
+//! The `credit_discrepancy` proposal: credits a client with a surplus, meaning funds that a wallet
 //! holds on chain but that the log doesn't record.
 //!
 //! The address that holds the surplus identifies the client. The credit is recorded as a deposit

@@ -1,4 +1,4 @@
-//! The `hold-deposit` proposal: withholds a deposit that is pending screening from its client.
+//! The `hold_deposit` proposal: withholds a deposit that is pending screening from its client.
 //!
 //! The funds are credited to a dedicated, restricted account that can pay only one address: the
 //! sender's, or an authority's. An ordinary transfer then pays them out.

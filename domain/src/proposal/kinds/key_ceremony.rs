@@ -1,4 +1,4 @@
-//! The `key-ceremony` proposal: authorizes the generation of a threshold key, a single key, or a
+//! The `key_ceremony` proposal: authorizes the generation of a threshold key, a single key, or a
 //! multisig key that may include external cosigners.
 //!
 //! The proposal stays approved while the signers run the ceremony.

@@ -133,30 +133,30 @@ proposal_kinds! {
     // and the governance quorum that approves it. The policy determines the approvers of transfers
     // and book transfers, so the quorum in those two rows is unused.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
-    "book-transfer" = BookTransfer(BookTransfer), [Initiator] => release;
-    "key-ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
-    "policy-change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
+    "book_transfer" = BookTransfer(BookTransfer), [Initiator] => release;
+    "key_ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
+    "policy_change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
     "users" = Users(UserChange), [Administrator, Initiator, Officer] => users;
     "unfreeze" = Unfreeze(Unfreeze), [Officer, Initiator] => release;
-    "release-key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
-    "raise-max-fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
-    "cancel-on-chain" = CancelOnChain(CancelOnChain), [Officer, Initiator] => release;
+    "release_key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
+    "raise_max_fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
+    "cancel_on_chain" = CancelOnChain(CancelOnChain), [Officer, Initiator] => release;
     // Security officers may initiate the next two, because they are the first to learn that a
     // signer is compromised.
-    "change-key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
+    "change_key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
     "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;
     "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
-    "release-signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
+    "release_signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
     // A client can withdraw what was credited, so a credit needs as many approvals as the largest
     // withdrawal.
-    "credit-discrepancy" = CreditDiscrepancy(CreditDiscrepancy), [Officer, Initiator] => policy;
-    "prove-reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
+    "credit_discrepancy" = CreditDiscrepancy(CreditDiscrepancy), [Officer, Initiator] => policy;
+    "prove_reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
     "screening" = Screening(ProposedScreening), [Compliance] => compliance;
-    "confirm-on-chain" = ConfirmOnChain(ConfirmOnChain), [Compliance] => compliance;
-    "accept-list" = AcceptList(AcceptList), [Compliance] => compliance;
-    "set-client-status" = SetClientStatus(SetClientStatus), [Compliance] => compliance;
-    "admit-counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
-    "hold-deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
+    "confirm_on_chain" = ConfirmOnChain(ConfirmOnChain), [Compliance] => compliance;
+    "accept_list" = AcceptList(AcceptList), [Compliance] => compliance;
+    "set_client_status" = SetClientStatus(SetClientStatus), [Compliance] => compliance;
+    "admit_counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
+    "hold_deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
     "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
 }
 

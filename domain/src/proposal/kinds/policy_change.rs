@@ -1,4 +1,4 @@
-//! The `policy-change` proposal: replaces the policy, after a time lock during which any security
+//! The `policy_change` proposal: replaces the policy, after a time lock during which any security
 //! officer can veto it.
 
 use super::prelude::*;

@@ -1,4 +1,4 @@
-//! The `prove-reserves` proposal: starts a proof of reserves outside the policy's schedule. See
+//! The `prove_reserves` proposal: starts a proof of reserves outside the policy's schedule. See
 //! [`crate::reserves`].
 
 use super::prelude::*;

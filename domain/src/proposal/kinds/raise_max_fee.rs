@@ -1,4 +1,4 @@
-//! The `raise-max-fee` proposal: raises the max fee of an in-flight transfer, so that a stuck
+//! The `raise_max_fee` proposal: raises the max fee of an in-flight transfer, so that a stuck
 //! transaction can be fee-bumped beyond what was originally approved.
 
 use super::{

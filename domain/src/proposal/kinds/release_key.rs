@@ -1,4 +1,4 @@
-//! The `release-key` proposal: lifts a key's quarantine, so that signers use the key again.
+//! The `release_key` proposal: lifts a key's quarantine, so that signers use the key again.
 
 use super::prelude::*;
 use crate::{KeyId, key};

@@ -1,4 +1,4 @@
-//! The `release-signer` proposal: lifts the quarantine that a security officer imposed on a signer,
+//! The `release_signer` proposal: lifts the quarantine that a security officer imposed on a signer,
 //! so that other signers cooperate with it again.
 
 use super::prelude::*;

@@ -1,4 +1,4 @@
-//! The `set-client-status` proposal: compliance officers admit clients, change their class, or
+//! The `set_client_status` proposal: compliance officers admit clients, change their class, or
 //! offboard them.
 //!
 //! A *class* is one of the client categories that the policy defines, and by which its rules can be

@@ -29,7 +29,7 @@ pub struct ProposedTransfer {
 /// A warning for approvers, based on the log's history at the time of the request.
 #[expect(missing_docs, reason = "each variant documents its fields")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum TransferAnomaly {
     /// This destination has never been paid.
     FirstWithdrawal,

@@ -131,14 +131,14 @@ fn show_withdrawal(amount: &str, transaction: &Value) {
 /// Tries a withdrawal to an unknown address, and lets an approver try to approve their own request.
 fn show_refusals(strongroom: &Deployment, payment: &Payment) {
     let desk = &strongroom.desk;
-    assert_eq!(refusal_to_stranger(strongroom, payment), "destination-allowlist");
+    assert_eq!(refusal_to_stranger(strongroom, payment), "destination_allowlist");
     show("blocked", "a withdrawal to an address that isn't on the allowlist");
     let initiator = &desk.institution.approvers[0];
     let client = desk.client(initiator);
     let response = client.post("/transactions", &desk.request(payment)).ok();
     let refusal = desk.approve_as(initiator, &text(&response, "proposal"));
     let refusal = refusal.expect_err("the initiator must not approve");
-    assert!(refusal.contains("maker-checker"), "{refusal}");
+    assert!(refusal.contains("maker_checker"), "{refusal}");
     show("blocked", "an initiator's approval of their own withdrawal (maker-checker)");
     let transfer = text(&response, "transaction");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
@@ -278,7 +278,7 @@ fn screen_sanctions(strongroom: &Deployment, payment: &Payment) -> ComplianceSer
     let desk = &strongroom.desk;
     let to_listed = Payment { destination: listed.clone(), ..payment.clone() };
     let refused = desk.initiator().post("/transactions", &desk.request(&to_listed));
-    assert_eq!(refused.refused(), "destination-listed");
+    assert_eq!(refused.refused(), "destination_listed");
     show("blocked", &format!("a withdrawal to the listed address {listed}"));
     strongroom.held_deposit(&payment.custody, from);
     show("held", "a deposit from it, until compliance officers decide");

@@ -75,7 +75,7 @@ pub(super) struct Add {
     /// A party related to the client, such as an owner. Default: the client.
     #[arg(long)]
     subject: Option<SubjectId>,
-    /// Why it is kept: `identity`, `travel-rule`, `contact` or `reserves`.
+    /// Why it is kept: `identity`, `travel_rule`, `contact` or `reserves`.
     #[arg(long, value_parser = purpose)]
     purpose: Purpose,
     /// JSON with `names`, and perhaps `born`, `country` and `is_company`. It is compared with sanctions lists.

@@ -96,7 +96,7 @@ pub(super) struct NewEntry {
 }
 
 #[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 enum Kind {
     Assign,
     Note,

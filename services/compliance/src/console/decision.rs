@@ -318,7 +318,7 @@ pub(super) struct DecisionForm {
 }
 
 #[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 enum ChosenOutcome {
     Wait,
     Clear,
@@ -355,7 +355,7 @@ impl DecisionForm {
         }
         let hold_deposit =
             json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
-        Ok(Some(json!({ "hold-deposit": hold_deposit })))
+        Ok(Some(json!({ "hold_deposit": hold_deposit })))
     }
 }
 

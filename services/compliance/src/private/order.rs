@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum OfficerDirective {
     /// Keeps a subject's data although its time is over.
     Hold { subject: SubjectId, law: String, until: Timestamp },

@@ -36,7 +36,7 @@ pub struct RecordHead {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Kind {
     /// The subject's names, country and address: a [`Person`] in JSON.
     Person,

@@ -56,7 +56,7 @@ impl Question {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum ScreeningQuery {
     /// An external address, which pays or is paid.
     Address { network: Network, address: Address },

@@ -40,7 +40,7 @@ impl FromStr for Task {
 }
 
 impl Job for TravelRuleService {
-    const NAME: &'static str = "travel-rule";
+    const NAME: &'static str = "travel_rule";
     /// A counterparty VASP can take half a minute to respond.
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = Task;

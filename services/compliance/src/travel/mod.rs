@@ -56,7 +56,7 @@ use uuid::Uuid;
 
 /// What clients, counterparty VASPs and officers have said about payments. The content of a record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Message {
     /// Who is behind an address that the client pays.
     Payee(Payee),
@@ -139,7 +139,7 @@ pub struct Payee {
 
 /// Who has the key of a payee's address.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Holder {
     /// The client, who must prove it.
     Client,

@@ -200,7 +200,7 @@ impl TravelRuleService {
         Ok(Next::Continue)
     }
 
-    /// Responds to the check `travel-rule` of a transfer.
+    /// Responds to the check `travel_rule` of a transfer.
     async fn record_transfer_verdict(
         &self,
         id: TransferId,

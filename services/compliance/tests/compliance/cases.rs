@@ -136,7 +136,7 @@ async fn commands_about_a_case_need_the_role_compliance() {
             let (code, output) =
                 vasp.run(&[command, &["--user", &user.to_string()]].concat()).await;
             assert_eq!(code == 0, user == INITIATOR, "{output}");
-            assert_eq!(output.contains("role-missing"), user == SECURITY_OFFICER, "{output}");
+            assert_eq!(output.contains("role_missing"), user == SECURITY_OFFICER, "{output}");
         }
     }
 }

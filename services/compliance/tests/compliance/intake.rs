@@ -140,7 +140,7 @@ impl IntakeServer {
         for (number, role, scope) in [
             (ACCOUNTING, Role::Initiator, None),
             (VIEWER, Role::Viewer, None),
-            (PAYEES_ONLY, Role::Initiator, Some(label("store-payee"))),
+            (PAYEES_ONLY, Role::Initiator, Some(label("store_payee"))),
         ] {
             vasp.ledger.lock().await.enroll_service_account(
                 service_account_id(number),
@@ -253,13 +253,13 @@ async fn an_own_address_clears_a_waiting_withdrawal() {
 async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
     let intake = IntakeServer::open().await;
     let right_guess = intake.post(CLIENT, "person", &person("Smith, Alice")).await;
-    assert_eq!(right_guess.1["code"], "subject-invalid");
+    assert_eq!(right_guess.1["code"], "subject_invalid");
     assert_eq!(intake.post(CLIENT, "person", &person("Other, Name")).await, right_guess);
 
     intake.vasp.pay("Jones, Bob", Holder::Payee).await;
     let own = intake.own_address().await;
     let refused = intake.post(CLIENT, "payees", &own).await;
-    assert_eq!(refused.1["code"], "subject-invalid");
+    assert_eq!(refused.1["code"], "subject_invalid");
     let bob = json!({ "network": ETH.network, "address": own["address"], "person": person("Jones, Bob") });
     assert_eq!(intake.post(CLIENT, "payees", &bob).await, refused);
 
@@ -279,7 +279,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     let alice = person("Smith, Alice");
     intake.vasp.close_client().await;
     intake.vasp.erase_what_is_due().await;
-    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "client-inactive");
+    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "client_inactive");
     let review_by = clock::now().plus_seconds(DAY_S);
     let status = ClientStatus::Active { class: label("basic"), review_by };
     let returns = SetClientStatus { clients: [CLIENT].into(), status, record: Digest([8; 32]) };
@@ -287,7 +287,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     ledger.pass_proposal(returns.into());
     drop(ledger);
     intake.vasp.catch_up().await;
-    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "subject-invalid");
+    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["code"], "subject_invalid");
     assert!(persons(&intake.vasp.private, CLIENT.into()).unwrap().0.is_empty());
 }
 

@@ -366,7 +366,7 @@ async fn the_access_log_says_who_read_names_by_a_command() {
     {
         // Only the initiator has the role compliance.
         let (code, output) = vasp.run(&[command, &["--user", &officer]].concat()).await;
-        assert!(code != 0 && output.contains("role-missing"), "{output}");
+        assert!(code != 0 && output.contains("role_missing"), "{output}");
         let (code, output) = vasp.run(&[command, &["--user", &initiator]].concat()).await;
         assert_eq!(code, 0, "{output}");
     }

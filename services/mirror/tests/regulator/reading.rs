@@ -220,10 +220,10 @@ fn each_movement_shows_the_newest_result_of_each_check() {
         "(SELECT transaction FROM projections.transfers ORDER BY position LIMIT 1), NULL";
     let deposit = "NULL, (SELECT deposit FROM projections.deposits ORDER BY position LIMIT 1)";
     for (row, (about, check, verdict)) in (1..).zip([
-        (transfer, "travel-rule", "waiting"),
-        (transfer, "travel-rule", "clear"),
+        (transfer, "travel_rule", "waiting"),
+        (transfer, "travel_rule", "clear"),
         (transfer, "service:one", "refuse"),
-        (deposit, "travel-rule", "waiting"),
+        (deposit, "travel_rule", "waiting"),
     ]) {
         let insert = format!(
             "INSERT INTO history.screenings
@@ -236,7 +236,7 @@ fn each_movement_shows_the_newest_result_of_each_check() {
     let shown = mirror.asks("SELECT checks FROM movements WHERE checks IS NOT NULL", &[]);
     assert_eq!(
         shown,
-        ["\"service:one refuse, travel-rule clear\"", "checks", "travel-rule waiting"]
+        ["\"service:one refuse, travel_rule clear\"", "checks", "travel_rule waiting"]
     );
 }
 

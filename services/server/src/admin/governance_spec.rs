@@ -297,7 +297,7 @@ mod tests {
             "name = \"bank\"\n{}[quorums]\npolicy_delay_s = 3600\n{quorums}\
          [witnessing]\nmax_age_s = 60\n\
          outside = [{{ name = \"w.example\", algorithm = \"ed25519\", key = \"{}\" }}]\n\
-         [policy]\nschema = 1\nproposals-stay-open = \"24h\"\n\
+         [policy]\nschema = 1\nproposals_stay_open = \"24h\"\n\
          [[policy.rule]]\nid = \"paying\"\npermit = true\n\
          [[policy.rule]]\nid = \"two\"\napprovals = [\"2 of treasury\"]\n",
             users("groups = [\"treasury\"]"),

@@ -59,7 +59,7 @@ async fn the_command_line_signs_exactly_the_approval_message_that_it_shows() {
     assert_eq!(votes[0]["approver"], user("ada").to_string());
     // If the response was lost, a repetition says that the vote is recorded.
     let again = approve.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
-    assert!(again.contains("code already-voted"), "{again}");
+    assert!(again.contains("code already_voted"), "{again}");
     server.stop().await;
 }
 
@@ -71,18 +71,18 @@ async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
     let path = format!("/approvals/{proposal}");
     let own = server.signed(&home, "cyd", &proposal).await;
     let initiator = server.post(&home.token("cyd"), &path, "a", &own).await;
-    initiator.is_problem(403, "refused/maker-checker");
+    initiator.is_problem(403, "refused/maker_checker");
     // Another user's signature under one's own token.
     let bobs = server.signed(&home, "bob", &proposal).await;
     let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;
-    borrowed.is_problem(422, "refused/approval-key-unknown");
+    borrowed.is_problem(422, "refused/approval_key_unknown");
     let mut rejected = bobs.clone();
     rejected["vote"] = "reject".into();
     let turned = server.post(&home.token("bob"), &path, "a", &rejected).await;
-    turned.is_problem(422, "refused/approval-signature");
+    turned.is_problem(422, "refused/approval_signature");
     assert_eq!(server.post(&home.token("bob"), &path, "b", &bobs).await.status, 200);
     let twice = server.post(&home.token("bob"), &path, "c", &bobs).await;
-    twice.is_problem(422, "refused/already-voted");
+    twice.is_problem(422, "refused/already_voted");
     server.stop().await;
 }
 
@@ -121,9 +121,9 @@ async fn one_route_opens_proposals_of_different_kinds() {
     let label = json!({ "labeled": format!("wallet-{}", home.wallet), "label": "Reserve" });
     let rights = json!({ "user": user("ian"), "roles": ["officer"], "groups": [] });
     for (kind, question) in [
-        ("prove-reserves", json!({})),
+        ("prove_reserves", json!({})),
         ("rename", label),
-        ("users", json!({ "change-rights": rights })),
+        ("users", json!({ "change_rights": rights })),
     ] {
         let body = json!({ "subject": { kind: question }, "expires_in_s": 60 });
         let opened = server.post(&ian, "/proposals", kind, &body).await;
@@ -133,8 +133,8 @@ async fn one_route_opens_proposals_of_different_kinds() {
         assert_eq!((&shown["kind"], &shown["subject"][kind]), (&json!(kind), &question));
     }
     // Transfers have a route of their own.
-    let body = json!({ "subject": { "cancel-on-chain": { "transfer": home.wallet } } });
-    server.post(&ian, "/proposals", "cancel-on-chain", &body).await.is_problem(400, "malformed");
+    let body = json!({ "subject": { "cancel_on_chain": { "transfer": home.wallet } } });
+    server.post(&ian, "/proposals", "cancel_on_chain", &body).await.is_problem(400, "malformed");
     server.stop().await;
 }
 
@@ -149,12 +149,12 @@ async fn the_address_of_a_held_deposit_can_have_its_usual_form() {
             "deposit": deposits.body["items"][0]["deposit"], "ending": "returned", "to": to,
             "record": "07".repeat(32),
         });
-        let body = json!({ "subject": { "hold-deposit": question } });
+        let body = json!({ "subject": { "hold_deposit": question } });
         server.post(&officer, "/proposals", to, &body).await
     };
-    propose("rltc1wrong").await.is_problem(422, "refused/address-invalid");
+    propose("rltc1wrong").await.is_problem(422, "refused/address_invalid");
     // The address is accepted. But the client has the money already.
     let refused = propose(&home.stranger.as_str().to_uppercase()).await;
-    refused.is_problem(422, "refused/deposit-state");
+    refused.is_problem(422, "refused/deposit_state");
     server.stop().await;
 }

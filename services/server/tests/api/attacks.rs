@@ -51,16 +51,16 @@ async fn no_mutation_works_without_the_right_role() {
         for user in ["eve", other] {
             let token = home.token(user);
             let once = server.graphql(&token, &format!("mutation {{ {mutation} }}")).await;
-            assert_eq!(rules(&once), ["role-missing"], "{user} {name}: {once}");
+            assert_eq!(rules(&once), ["role_missing"], "{user} {name}: {once}");
             // Under misleading aliases, and several at once.
             let aliased = format!("mutation {{ me: {mutation} logHead: {mutation} }}");
             let aliased = server.graphql(&token, &aliased).await;
-            assert!(rules(&aliased).iter().all(|code| *code == "role-missing"), "{aliased}");
+            assert!(rules(&aliased).iter().all(|code| *code == "role_missing"), "{aliased}");
             assert!(!rules(&aliased).is_empty() && aliased["data"].is_null(), "{aliased}");
             // Through a fragment, and as one of several operations.
             let inside = format!("mutation M {{ ...F }} fragment F on Mutation {{ {mutation} }}");
             let inside = server.graphql(&token, &inside).await;
-            assert_eq!(rules(&inside), ["role-missing"], "{inside}");
+            assert_eq!(rules(&inside), ["role_missing"], "{inside}");
         }
     }
     assert_eq!(server.get(&home.token("eve"), "/log/head").await.body, head);
@@ -75,7 +75,7 @@ async fn a_refused_field_is_refused_under_every_alias() {
     let (token, _) = token_for_one_client(&home, &server).await;
     let query = "{ me { user } a: balances { asset } b: balances { asset } }";
     let response = server.graphql(&token, query).await;
-    assert_eq!(rules(&response), ["role-missing", "role-missing"], "{response}");
+    assert_eq!(rules(&response), ["role_missing", "role_missing"], "{response}");
     let data = &response["data"];
     assert!(data["me"]["user"].is_string(), "{response}");
     assert!(data["a"].is_null() && data["b"].is_null(), "{response}");
@@ -206,10 +206,10 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     let body = json!({ "account": other });
     server.post(&token, &derive, "d", &body).await.is_problem(404, "not-found");
     let open = json!({ "asset": "litecoin-regtest/ltc" });
-    server.post(&token, "/accounts", "o", &open).await.is_problem(403, "refused/role-missing");
+    server.post(&token, "/accounts", "o", &open).await.is_problem(403, "refused/role_missing");
     // Data that concerns all clients isn't available either, by REST or GraphQL.
     for path in ["/events", "/balances", "/wallets", "/approvals", "/receipts/1", "/keys"] {
-        server.get(&token, path).await.is_problem(403, "refused/role-missing");
+        server.get(&token, path).await.is_problem(403, "refused/role_missing");
     }
     let query = format!("{{ account(id: \"{other}\") {{ account {{ total }} }} }}");
     let result = server.graphql(&token, &query).await;
@@ -221,7 +221,7 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
         "{ wallets { items { wallet } } }",
     ] {
         let result = server.graphql(&token, query).await;
-        assert_eq!(rules(&result), ["role-missing"], "{query}: {result}");
+        assert_eq!(rules(&result), ["role_missing"], "{query}: {result}");
     }
     let listed = server.graphql(&token, "{ accounts { items { account } } }").await;
     assert_eq!(listed["data"]["accounts"]["items"], json!([{ "account": own }]), "{listed}");

@@ -176,7 +176,7 @@ impl ProxiedServer {
     }
 
     fn book_transfer(&self, external_id: &str, amount: &str) -> Value {
-        json!({ "subject": { "book-transfer": {
+        json!({ "subject": { "book_transfer": {
             "external_id": external_id, "order_date": Date::from_timestamp(clock::now()),
             "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },

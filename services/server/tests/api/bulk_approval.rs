@@ -51,7 +51,7 @@ async fn the_caller_learns_what_became_of_each_approval() {
     assert_eq!(response["approved"].as_array().map(Vec::len), Some(2), "{response}");
     assert_eq!(response["quorums_reached"], json!([proposals[1]]));
     assert_eq!(response["left_out"][0]["proposal"], proposals[0]);
-    assert_eq!(response["left_out"][0]["code"], "already-voted");
+    assert_eq!(response["left_out"][0]["code"], "already_voted");
     assert_eq!(server.post(&cyd, PATH, "list", &list).await.body, response);
 
     let shown = server.get(&cyd, &format!("/approvals/{}", proposals[2])).await.body;
@@ -70,7 +70,7 @@ async fn a_canceled_proposal_is_left_out_of_the_next_list() {
     let proposals = request_payments(&home, &server).await;
     let list = signed_list(&home, &server, "cyd").await;
     cancel(&home, &server, &proposals[0]).await;
-    assert_eq!(server.post(&cyd, PATH, "list", &list).await.body["code"], "proposal-not-open");
+    assert_eq!(server.post(&cyd, PATH, "list", &list).await.body["code"], "proposal_not_open");
 
     let approve = Approve {
         proposals: proposals.iter().map(|id| id.parse().unwrap()).collect(),

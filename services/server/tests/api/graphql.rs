@@ -46,10 +46,10 @@ async fn reads_and_mutations_are_those_of_rest() {
     assert_eq!(server.graphql(&ian, &pay(&home.allowed)).await, response);
     let refused = server.graphql(&ian, &pay(&home.stranger)).await;
     let extensions = &refused["errors"][0]["extensions"];
-    assert_eq!(extensions["code"], "destination-allowlist", "{refused}");
+    assert_eq!(extensions["code"], "destination_allowlist", "{refused}");
     assert_eq!(extensions["status"], 422);
     let wrong = server.graphql(&eve, &pay(&home.allowed)).await;
-    assert_eq!(wrong["errors"][0]["extensions"]["code"], "role-missing", "{wrong}");
+    assert_eq!(wrong["errors"][0]["extensions"]["code"], "role_missing", "{wrong}");
     let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
     let signed = server.signed(&home, "bob", proposal).await;
     let result = format!(
@@ -156,7 +156,7 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     let mut socket = subscribe(&server, &ian).await;
     // Ian stays in the governance configuration, so his token is still valid. But it doesn't have his new role.
     let rights = json!({ "user": user("ian"), "roles": ["auditor"], "groups": [] });
-    let body = json!({ "subject": { "users": { "change-rights": rights } } });
+    let body = json!({ "subject": { "users": { "change_rights": rights } } });
     let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");
     let mut changed_at = 0;
     for name in ["bob", "cyd"] {
@@ -170,7 +170,7 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
         assert!(position < changed_at, "{message}");
         message = next(&mut socket).await;
     }
-    assert!(message.to_string().contains("read-events"), "{message}");
+    assert!(message.to_string().contains("read_events"), "{message}");
     drop(socket);
     server.stop().await;
 }

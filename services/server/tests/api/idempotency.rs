@@ -46,7 +46,7 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
         server.graphql(&ian, &format!("mutation {{ {create} {{ wallet }} }}")).await
     };
     let first = create(format!(r#"network: "litecoin-regtest", key: "{key}""#)).await;
-    assert_eq!(first["errors"][0]["extensions"]["code"], "key-state", "{first}");
+    assert_eq!(first["errors"][0]["extensions"]["code"], "key_state", "{first}");
     let again = create(format!(r#"key: "{key}", network: "litecoin-regtest""#)).await;
     assert_eq!(again["errors"][0]["extensions"], first["errors"][0]["extensions"]);
     server.stop().await;
@@ -111,11 +111,11 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let ian = home.token("ian");
     let wallet = json!({ "network": "bitcoin-regtest", "key": home.hsm_key });
     let refused = server.post(&ian, "/wallets", "w", &wallet).await;
-    refused.is_problem(422, "refused/wallet-state");
+    refused.is_problem(422, "refused/wallet_state");
     assert_eq!(server.post(&ian, "/wallets", "w", &wallet).await, refused);
     let denied = payment(home.account, home.wallet, 5000, &home.stranger);
     let first = server.post(&ian, "/transactions", "t", &denied).await;
-    first.is_problem(422, "refused/destination-allowlist");
+    first.is_problem(422, "refused/destination_allowlist");
     server.stop().await;
     let server = home.serve().await;
     assert_eq!(server.post(&ian, "/transactions", "t", &denied).await, first);
@@ -130,10 +130,10 @@ async fn a_key_belongs_to_one_request() {
     let asset = |asset: &str| json!({ "asset": asset });
     server.post(&ian, "/accounts", "one", &asset("litecoin-regtest/ltc")).await;
     let reused = server.post(&ian, "/accounts", "one", &asset("bitcoin-regtest/btc")).await;
-    reused.is_problem(422, "refused/idempotency-key-reused");
+    reused.is_problem(422, "refused/idempotency_key_reused");
     let elsewhere = json!({ "network": "litecoin-regtest", "key": home.free_key });
     let reused = server.post(&ian, "/wallets", "one", &elsewhere).await;
-    reused.is_problem(422, "refused/idempotency-key-reused");
+    reused.is_problem(422, "refused/idempotency_key_reused");
     server.stop().await;
 }
 

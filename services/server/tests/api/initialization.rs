@@ -35,7 +35,7 @@ fn a_log_can_be_initialized_only_once() {
     let command = ["genesis", "apply", "--config", &config, "--draft", &draft];
     let signatures: Vec<_> = signatures.iter().map(String::as_str).collect();
     let refused = admin(&[&command[..], &signatures].concat()).unwrap_err();
-    assert!(refused.to_string().contains("governance-state"), "{refused}");
+    assert!(refused.to_string().contains("governance_state"), "{refused}");
 }
 
 /// It can be read first.
@@ -52,7 +52,7 @@ fn only_its_users_can_sign_the_genesis_message() {
     let bob = key_config(&home.path(""), "bob");
     let command = ["genesis", "sign", &path("draft.json"), "--yes", "--config", &bob];
     let refused = cli(&[&command[..], &["--out", &path("forged")]].concat());
-    assert!(refused.unwrap_err().to_string().contains("approval-key-unknown"));
+    assert!(refused.unwrap_err().to_string().contains("approval_key_unknown"));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     };
     let ian = &user("ian").to_string();
     let refused = issue(ian, "approver", "a").unwrap_err();
-    assert!(refused.to_string().contains("role-missing"), "{refused}");
+    assert!(refused.to_string().contains("role_missing"), "{refused}");
     assert!(issue("00000000-0000-4000-8000-00000000ffff", "auditor", "b").is_err());
     assert!(!home.path("a").exists(), "a refused command leaves no file");
     issue(ian, "initiator", "c").unwrap();

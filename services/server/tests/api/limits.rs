@@ -40,13 +40,13 @@ async fn a_policy_can_have_thousands_of_destinations() {
         json!({ "network": "ethereum-dev", "address": address, "label": format!("payee-{n}") })
     };
     policy["destinations"].as_array_mut().unwrap().extend((1..=5_000).map(payee));
-    let proposal = json!({ "subject": { "policy-change": policy } });
+    let proposal = json!({ "subject": { "policy_change": policy } });
     let response = server.post(&ian, "/proposals", "p", &proposal).await;
     assert_eq!(response.status, 202, "{response:?}");
     // Signers keep open proposals in memory, so only policies can be so long.
     let bearer = format!("Bearer {ian}");
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "r")];
-    let other = json!({ "subject": { "prove-reserves": {} } }).to_string() + &" ".repeat(65_536);
+    let other = json!({ "subject": { "prove_reserves": {} } }).to_string() + &" ".repeat(65_536);
     server.send("POST", "/api/v1/proposals", &headers, other).await.is_problem(413, "too-large");
     server.stop().await;
 }

@@ -153,7 +153,7 @@ async fn forty_requests_during_a_pause_become_one_message() {
 async fn a_compliance_officer_hears_of_a_held_deposit() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let quorums = json!({ "change-quorums": {
+    let quorums = json!({ "change_quorums": {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
@@ -233,7 +233,7 @@ async fn only_administrators_see_and_set_addresses_of_others() {
     let bob = home.token("bob");
     let path = format!("/contacts/{}", user("bob"));
     let body = json!({ "name": "Bob", "email": "bob@example.com" });
-    server.post(&bob, &path, "k", &body).await.is_problem(403, "refused/role-missing");
+    server.post(&bob, &path, "k", &body).await.is_problem(403, "refused/role_missing");
     assert_eq!(server.post(&kim, &path, "k", &body).await.status, 200);
     let with_header = json!({ "email": "bob@example.com\r\nBcc: eve@example.com" });
     assert_eq!(server.post(&bob, "/me/email", "k", &with_header).await.status, 400);

@@ -156,14 +156,14 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
     let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
     let by_auditor = server.post(&eve, "/attestations", "k", &deposit.attestation(SEED)).await;
-    by_auditor.is_problem(403, "refused/role-missing");
+    by_auditor.is_problem(403, "refused/role_missing");
     let observer = server.service_account(OBSERVER, SEED);
     let forged = deposit.attestation(SEED + 1);
     assert_refused(
         observer.post("/api/v1/attestations", "k", &forged).await,
         "observer's signature",
     );
-    deposit.until(&server, &eve, "/state", json!("pending-screening")).await;
+    deposit.until(&server, &eve, "/state", json!("pending_screening")).await;
     server.stop().await;
 }
 
@@ -193,7 +193,7 @@ async fn only_observers_report_blocks_of_networks_with_a_node() {
     let block = json!({ "network": "litecoin-regtest", "height": 102 });
     assert_eq!(observer.post("/api/v1/unread-blocks", "k", &block).await.unwrap(), block);
     let by_auditor = server.post(&home.token("eve"), "/unread-blocks", "k", &block).await;
-    by_auditor.is_problem(403, "refused/role-missing");
+    by_auditor.is_problem(403, "refused/role_missing");
     let elsewhere = json!({ "network": "ethereum-dev", "height": 102 });
     let response = observer.post("/api/v1/unread-blocks", "k", &elsewhere).await;
     assert_refused(response, "there is no node for the network ethereum-dev");
@@ -204,7 +204,7 @@ async fn only_observers_report_blocks_of_networks_with_a_node() {
 async fn an_officer_proposes_to_stand_in_for_observers() {
     let home = home_with_observer();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let quorums = json!({ "change-quorums": {
+    let quorums = json!({ "change_quorums": {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
@@ -215,7 +215,7 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
     let path = format!("/compliance/observers?awaited={}", deposit.id);
     let page = server.raw(&path, Some(&officer)).await.text();
     assert!(page.contains(&OBSERVER.to_string()), "{page}");
-    let request = proposal(&page, "confirm-on-chain");
+    let request = proposal(&page, "confirm_on_chain");
     let proposed = server.post(&officer, "/proposals", "confirm", &request).await;
     assert_eq!(proposed.status, 202, "{proposed:?}");
 

@@ -83,7 +83,7 @@ async fn a_medium_begins_after_the_last_recorded_offline_session() {
     // A signer that has read another log.
     let elsewhere = completed_session(&home, Head { leaf: Digest::default(), ..head });
     let refused = server.post(&ian, "/offline-sessions", "v", &elsewhere).await;
-    refused.is_problem(422, "refused/offline-session-invalid");
+    refused.is_problem(422, "refused/offline_session_invalid");
     let responses = completed_session(&home, head);
     let recorded = server.post(&ian, "/offline-sessions", "w", &responses).await;
     assert_eq!(
@@ -119,7 +119,7 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
         let alerts = server.get(&ian, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();
         if let Some(alert) = alerts.find(|alert| alert["subject"] == SIGNER) {
-            assert_eq!(alert["role"], "key-custodian");
+            assert_eq!(alert["role"], "key_custodian");
             assert_eq!(alert["label"], "vault-1");
             assert_eq!(alert["reason"]["code"], "offline_session_overdue");
             server.stop().await;

@@ -25,7 +25,7 @@ fn withdrawal(home: &ServerHome) -> Value {
 
 fn book_transfer(from: &Value, to: &Value) -> Value {
     let book = json!({ "external_id": "trades", "order_date": today(), "from": from, "to": to });
-    json!({ "subject": { "book-transfer": book } })
+    json!({ "subject": { "book_transfer": book } })
 }
 
 /// A server whose policy lets two of the board approve book transfers.
@@ -61,7 +61,7 @@ async fn a_used_external_id_names_its_transfer() {
     // The second round gets the stored refusal.
     for path in ["/transactions", "/transactions", "/transactions/preview"] {
         let second = server.post(&ian, path, "second", &body).await;
-        second.is_problem(422, "refused/id-taken");
+        second.is_problem(422, "refused/id_taken");
         assert_eq!(second.body["transaction"], first.body["transaction"]);
     }
     assert_eq!(server.post(&ian, "/transactions", "first", &body).await, first);
@@ -81,7 +81,7 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
     let ian = home.token("ian");
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
-    let allowed = rules.find_map(|rule| rule.pointer("/effect/max-fee/max")).unwrap();
+    let allowed = rules.find_map(|rule| rule.pointer("/effect/max_fee/max")).unwrap();
     let mut body = withdrawal(&home);
     body["max_fee"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
@@ -125,14 +125,14 @@ async fn a_book_transfer_takes_effect_once() {
     let (limited, buyer) = token_for_one_client(&home, &server).await;
     let seller = home.account.to_string();
     let body = book_transfer(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
-    server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role-missing");
+    server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role_missing");
     let first = server.post(&ian, "/proposals", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
     let open = server.get(&home.token("bob"), "/approvals").await;
     assert_eq!(open.body["items"][0]["proposal"], first.body["proposal"]);
     reach_quorum(&home, &server, &first.text("proposal")).await;
     let second = server.post(&ian, "/proposals", "second", &body).await;
-    second.is_problem(422, "refused/id-taken");
+    second.is_problem(422, "refused/id_taken");
     assert_eq!(second.body["proposal"], first.body["proposal"]);
     assert_eq!(server.post(&ian, "/proposals", "first", &body).await, first);
     let account = server.get(&ian, &format!("/accounts/{buyer}")).await;
@@ -151,7 +151,7 @@ async fn the_longest_book_transfer_fits_into_a_request() {
     };
     let body = book_transfer(&side(), &side());
     let response = server.post(&home.token("ian"), "/proposals", "b", &body).await;
-    response.is_problem(422, "refused/account-state");
+    response.is_problem(422, "refused/account_state");
     server.stop().await;
 }
 
@@ -177,7 +177,7 @@ async fn a_posting_tells_a_webhook_its_cause_and_amount() {
     reach_quorum(&home, &server, &proposed.text("proposal")).await;
     let (_, booked) = came.recv().await.unwrap();
     assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
-    assert_eq!(booked["data"]["payload"]["cause"]["book-transfer"]["external_id"], "trades");
+    assert_eq!(booked["data"]["payload"]["cause"]["book_transfer"]["external_id"], "trades");
     server.stop().await;
 }
 

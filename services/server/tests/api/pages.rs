@@ -105,7 +105,7 @@ fn add_withdrawals(projections: &Path, copies: u32) {
     let time = "strftime('%Y-%m-%dT%H:%M:%f000Z', 1700000000 + n, 'unixepoch')";
     let client = format!("iif(n % 100, client, '{OTHER}')");
     // More are in progress than a list shows.
-    let state = "CASE WHEN n <= 100 THEN 'awaiting-approval' WHEN n <= 200 THEN 'signing'
+    let state = "CASE WHEN n <= 100 THEN 'awaiting_approval' WHEN n <= 200 THEN 'signing'
                  WHEN n <= 300 THEN 'signed' WHEN n <= 400 THEN 'broadcast'
                  WHEN n % 10 = 0 THEN 'refused' ELSE 'confirmed' END";
     let changes = [
@@ -288,7 +288,7 @@ pub(crate) fn proposal(page: &str, kind: &str) -> Value {
 async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let quorums = json!({ "change-quorums": {
+    let quorums = json!({ "change_quorums": {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
@@ -299,10 +299,10 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let record = "07".repeat(32);
     let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
     let page = read(&format!("/compliance/client-statuses/new?{about}")).await;
-    let request = proposal(&page, "set-client-status");
+    let request = proposal(&page, "set_client_status");
     let refused = server.post(&officer, "/proposals", "status", &request).await;
     // The policy has no classes of clients.
-    refused.is_problem(422, "refused/client-status");
+    refused.is_problem(422, "refused/client_status");
     server.stop().await;
 }
 

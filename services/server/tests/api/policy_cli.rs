@@ -18,11 +18,11 @@ async fn a_dry_run_decides_about_all_past_requests() {
     let refused = payment(home.account, home.wallet, 5_000, &home.stranger);
     assert_eq!(server.post(&ian, "/transactions", "b", &refused).await.status, 422);
     let policy = home.path("proposed.toml");
-    let proposed = "schema = 1\nproposals-stay-open = \"1h\"\n[confirmations]\nlitecoin-regtest = 6\n\
+    let proposed = "schema = 1\nproposals_stay_open = \"1h\"\n[confirmations]\nlitecoin-regtest = 6\n\
                     [[rule]]\nid = \"nothing-large\"\npermit = true\n\
                     [[rule]]\nid = \"small\"\nover = \"0.005 litecoin-regtest/ltc\"\nforbid = true\n\
                     [[rule]]\nid = \"desk\"\napprovals = [\"2 of desk\"]\n\
-                    [[rule]]\nid = \"fees\"\nmax-fee = { max = \"0.001 litecoin-regtest/ltc\" }\n";
+                    [[rule]]\nid = \"fees\"\nmax_fee = { max = \"0.001 litecoin-regtest/ltc\" }\n";
     fs::write(&policy, proposed).unwrap();
     let policy = text(&policy);
     let config = home.server_config();

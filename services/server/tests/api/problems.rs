@@ -60,16 +60,16 @@ async fn a_refusal_contains_the_rules_id() {
     };
     // The policy allows payments up to 0.5 LTC, and the account has 1 LTC.
     let above = ask("1", 50_000_001, &home.allowed).await;
-    above.is_problem(422, "refused/amount-tier");
+    above.is_problem(422, "refused/amount_tier");
     let mut other = payment(home.account, home.wallet, 5000, &home.allowed);
     other["destination"] = "rltc1nonsense".into();
     let nonsense = server.post(&ian, "/transactions", "2", &other).await;
-    nonsense.is_problem(422, "refused/address-invalid");
+    nonsense.is_problem(422, "refused/address_invalid");
     for (key, amount) in [("3", 50_000_000), ("4", 49_000_000)] {
         assert_eq!(ask(key, amount, &home.allowed).await.status, 202);
     }
     let overdrawn = ask("5", 2_000_000, &home.allowed).await;
-    overdrawn.is_problem(422, "refused/account-overdraw");
+    overdrawn.is_problem(422, "refused/account_overdraw");
     // A key in an HSM has one address. Its account gets the same one again, and no other account
     // gets it.
     let wallet = json!({ "network": "ethereum-dev", "key": home.hsm_key });
@@ -85,7 +85,7 @@ async fn a_refusal_contains_the_rules_id() {
     let other = server.post(&ian, "/accounts", "10", &json!({ "asset": "ethereum-dev/eth" })).await;
     let body = json!({ "account": other.body["account"] });
     let refused = server.post(&ian, &path, "11", &body).await;
-    refused.is_problem(422, "refused/wallet-single-address");
+    refused.is_problem(422, "refused/wallet_single_address");
     server.stop().await;
 }
 

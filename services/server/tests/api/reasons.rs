@@ -35,7 +35,7 @@ fn home_with_token() -> ServerHome {
     let destination = json!({ "network": "ethereum-dev", "address": RECIPIENT, "label": "broker" });
     let require = json!([{ "approvals": 2, "group": "board" }]);
     let rule = json!({ "id": "amounts-usdc", "effect": { "tiers": {
-        "measure": { "asset-amount": USDC },
+        "measure": { "asset_amount": USDC },
         "tiers": [{ "up_to": "5000000", "require": require, "delay_s": 0 }],
     }}});
     let home = ServerHome::new();
@@ -68,7 +68,7 @@ async fn a_denied_token_withdrawal_is_explained_in_whole_units() {
         "destination": RECIPIENT, "max_fee": "10000",
     });
     let denied = post("/transactions", "4", withdrawal).await;
-    denied.is_problem(422, "refused/amount-tier");
+    denied.is_problem(422, "refused/amount_tier");
     let (detail, reason) = (denied.text("detail"), &denied.body["reason"]);
     assert!(detail.contains("6.52 USDC") && detail.contains("5 USDC"), "{detail}");
     assert_eq!(reason["message"], detail);
@@ -107,7 +107,7 @@ async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     let body = json!({ "account": other.text("account") });
     for (name, may_read_label) in [("ian", true), ("limited", false)] {
         let refused = server.post(&home.token(name), &path, name, &body).await;
-        refused.is_problem(422, "refused/wallet-single-address");
+        refused.is_problem(422, "refused/wallet_single_address");
         assert_eq!(refused.body["reason"]["code"], "single_address_taken");
         assert_eq!(refused.body["reason"]["params"], json!({ "wallet": wallet }));
         assert_eq!(refused.body.to_string().contains("Main treasury"), may_read_label, "{name}");

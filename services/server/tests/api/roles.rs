@@ -55,7 +55,7 @@ async fn every_route_does_what_the_policy_decides() {
             };
             let stranger = ask(None).await;
             if policy.is_public(name) {
-                let refused = stranger.body["code"] == "role-missing";
+                let refused = stranger.body["code"] == "role_missing";
                 assert!(!refused, "{method} {path}: {stranger:?}");
                 continue;
             }
@@ -66,7 +66,7 @@ async fn every_route_does_what_the_policy_decides() {
             assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
             for user in ["ian", "bob", "eve"] {
                 let response = ask(Some(&home.token(user))).await;
-                let refused = response.body["code"] == "role-missing";
+                let refused = response.body["code"] == "role_missing";
                 let may = policy.permits(&caller(user), name);
                 assert_eq!(refused, !may, "{user}: {method} {path}: {response:?}");
                 assert_ne!(response.status, 405, "{method} {path}");
@@ -88,7 +88,7 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
         let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
         let body = json!({ "subject": { kind: question["examples"][0] } });
         let response = server.post(&home.token("ian"), "/proposals", kind, &body).await;
-        let name = format!("propose-{kind}");
+        let name = format!("propose_{kind}");
         let reason = &response.body["reason"];
         let is_refused =
             reason["code"] == "operation_requires_role" && reason["params"]["operation"] == name;
@@ -142,7 +142,7 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let name = for_route(&method.to_uppercase(), path).unwrap();
             for user in ["ian", "bob", "eve"] {
                 let response = server.graphql(&home.token(user), &query).await;
-                let refused = response["errors"][0]["extensions"]["code"] == "role-missing";
+                let refused = response["errors"][0]["extensions"]["code"] == "role_missing";
                 let may = policy.permits(&caller(user), name);
                 assert_eq!(refused, !may, "{user}: {query}: {response}");
             }

@@ -67,9 +67,9 @@ async fn a_webhook_message_says_only_what_happened_and_to_what() {
     assert_eq!(webhooks.body[0]["origin"], url.trim_end_matches("/hook"));
     assert!(!webhooks.body.to_string().contains("whsec"));
     server.get(&eve, "/webhooks/other/messages").await.is_problem(404, "not-found");
-    server.get(&ian, "/webhooks").await.is_problem(403, "refused/role-missing");
+    server.get(&ian, "/webhooks").await.is_problem(403, "refused/role_missing");
     let resend = format!("/webhooks/erp/messages/{id}/resend");
-    server.post(&eve, &resend, "r", &json!({})).await.is_problem(403, "refused/role-missing");
+    server.post(&eve, &resend, "r", &json!({})).await.is_problem(403, "refused/role_missing");
     // Messages about the time without a server are sent afterwards.
     server.stop().await;
     let server = home.serve().await;
@@ -88,7 +88,7 @@ async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
     write_private(&home.path("erp.secret"), SECRET);
     let config = format!(
         "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
-         events = [\"transfer.*\", \"account.hold-placed\", \"proposal.*\"]\nallow_private = true\n"
+         events = [\"transfer.*\", \"account.hold_placed\", \"proposal.*\"]\nallow_private = true\n"
     );
     let server = home.serve_with(&config).await;
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
@@ -99,7 +99,7 @@ async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
     let responded = server.post(&home.token("bob"), &path, "a", &vote).await;
     for (entry, number, kind) in [
         (&response, 1, "transfer.requested"),
-        (&response, 2, "account.hold-placed"),
+        (&response, 2, "account.hold_placed"),
         (&response, 3, "proposal.opened"),
         (&responded, 1, "proposal.approved"),
     ] {

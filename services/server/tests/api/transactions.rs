@@ -15,7 +15,7 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     let id = response.text("transaction");
     let proposal = response.text("proposal");
     let sign = format!("/transactions/{id}/sign");
-    server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer-state");
+    server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer_state");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     // The amount, and the most that the fee may be.
     assert_eq!(account.body["account"]["locked"], "1010000");
@@ -36,7 +36,7 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
         .map(|entry| entry["kind"].as_str().unwrap().to_owned())
         .collect();
     assert_eq!(kinds.first().unwrap(), "transfer.requested");
-    assert!(kinds.contains(&"proposal.quorum-reached".to_owned()));
+    assert!(kinds.contains(&"proposal.quorum_reached".to_owned()));
     assert_eq!(kinds.last().unwrap(), "transfer.approved");
     server.stop().await;
 }
@@ -52,7 +52,7 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let mut body = payment(home.account, home.wallet, 10_001, &home.allowed);
     body["subtract_fee"] = json!(true);
     let dust = server.post(&ian, "/transactions", "dust", &body).await;
-    dust.is_problem(422, "refused/amount-dust");
+    dust.is_problem(422, "refused/amount_dust");
     body["amount"] = json!("1000000");
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
@@ -85,23 +85,23 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let eve = home.token("eve");
     let body = payment(home.account, home.wallet, 5000, &home.stranger);
     let refused = server.post(&ian, "/transactions", "t", &body).await;
-    refused.is_problem(422, "refused/destination-allowlist");
+    refused.is_problem(422, "refused/destination_allowlist");
     let id = refused.text("transaction");
     let story = server.get(&eve, &format!("/transactions/{id}")).await;
     assert_eq!(story.body["transaction"]["state"], "refused");
-    assert_eq!(story.body["transaction"]["code"], "destination-allowlist");
+    assert_eq!(story.body["transaction"]["code"], "destination_allowlist");
     let verdicts = story.body["transaction"]["decision"]["verdicts"].as_array().unwrap();
     // The three rules of the policy, and the five that hold under every policy.
     assert_eq!(verdicts.len(), 8);
     let sign = format!("/transactions/{id}/sign");
-    server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer-state");
+    server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer_state");
     let listed = server.get(&eve, "/transactions?state=refused").await;
     assert_eq!(listed.body["items"][0]["transaction"], id);
     assert_eq!(server.raw("/metrics", Some(&eve)).await.status, 404, "only `monitor` has them");
-    let counted = "strongroom_commands_not_done_total{reason=\"destination-allowlist\"} 1";
+    let counted = "strongroom_commands_not_done_total{reason=\"destination_allowlist\"} 1";
     assert!(server.metrics().await.contains(counted));
     let failures = server.get(&eve, "/failures").await;
-    let counted = json!({ "code": "destination-allowlist", "count": 1 });
+    let counted = json!({ "code": "destination_allowlist", "count": 1 });
     assert!(failures.body["commands"].as_array().unwrap().contains(&counted), "{failures:?}");
     server.stop().await;
 }
@@ -113,7 +113,7 @@ async fn a_preview_says_what_the_policy_would_decide() {
     let server = home.serve().await;
     let ian = home.token("ian");
     for (to, code) in
-        [(&home.allowed, json!(null)), (&home.stranger, json!("destination-allowlist"))]
+        [(&home.allowed, json!(null)), (&home.stranger, json!("destination_allowlist"))]
     {
         let body = payment(home.account, home.wallet, 1_000_000, to);
         let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
@@ -136,12 +136,12 @@ async fn a_canceled_payment_has_no_hold() {
     let response = server.post(&ian, "/transactions", "t", &body).await;
     let path = format!("/transactions/{}/cancel", response.text("transaction"));
     let stranger = server.post(&cyd, &path, "c", &json!({})).await;
-    stranger.is_problem(422, "refused/not-the-initiator");
+    stranger.is_problem(422, "refused/not_the_initiator");
     let canceled = server.post(&ian, &path, "c", &json!({})).await;
     assert_eq!(canceled.status, 200, "{canceled:?}");
     assert_eq!(server.post(&ian, &path, "c", &json!({})).await, canceled);
     let again = server.post(&ian, &path, "d", &json!({})).await;
-    again.is_problem(422, "refused/transfer-state");
+    again.is_problem(422, "refused/transfer_state");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["locked"], "0");
     server.stop().await;
@@ -159,7 +159,7 @@ async fn the_governance_quorum_changes_the_policy() {
         "label": "no-stranger",
     });
     policy["destinations"].as_array_mut().unwrap().push(stranger);
-    let proposal = json!({ "subject": { "policy-change": policy } });
+    let proposal = json!({ "subject": { "policy_change": policy } });
     let response = server.post(&ian, "/proposals", "p", &proposal).await;
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
@@ -178,8 +178,8 @@ async fn the_governance_quorum_changes_the_policy() {
     assert_eq!(in_force.body["policy"]["destinations"][1]["address"], json!(home.stranger));
     policy["version"] = 3.into();
     policy["destinations"][0]["address"] = "rltc1wrong".into();
-    let proposal = json!({ "subject": { "policy-change": policy } });
+    let proposal = json!({ "subject": { "policy_change": policy } });
     let wrong = server.post(&ian, "/proposals", "q", &proposal).await;
-    wrong.is_problem(422, "refused/address-invalid");
+    wrong.is_problem(422, "refused/address_invalid");
     server.stop().await;
 }

@@ -38,7 +38,7 @@ async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     assert_eq!(wallet.body["wallet"]["label"], "Hot Litecoin");
     let labeled = format!("wallet-{}", created.text("wallet"));
     let other = json!({ "labeled": labeled, "label": "Cold storage" });
-    server.post(&ian, "/labels", "l", &other).await.is_problem(422, "refused/label-state");
+    server.post(&ian, "/labels", "l", &other).await.is_problem(422, "refused/label_state");
     let proposal = json!({ "subject": { "rename": other } });
     assert_eq!(server.post(&ian, "/proposals", "m", &proposal).await.status, 202);
     let hidden = json!({ "labeled": labeled, "label": "Cold\u{202e}" });
@@ -137,9 +137,9 @@ async fn a_new_key_needs_the_governance_quorum() {
     assert_eq!(response.status, 202, "{response:?}");
     let waiting = server.get(&ian, "/approvals").await;
     assert_eq!(waiting.body["items"][0]["proposal"], response.body["proposal"]);
-    assert_eq!(waiting.body["items"][0]["kind"], "key-ceremony");
+    assert_eq!(waiting.body["items"][0]["kind"], "key_ceremony");
     let alone = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 1, "participants": ids });
-    server.post(&ian, "/keys", "l", &alone).await.is_problem(422, "refused/ceremony-plan");
+    server.post(&ian, "/keys", "l", &alone).await.is_problem(422, "refused/ceremony_plan");
     server.stop().await;
 }
 
@@ -206,7 +206,7 @@ async fn a_key_says_whose_share_has_no_backup() {
         "officers": [], "signature": "00",
     });
     let refused = server.post(&ian, &format!("{path}/drills"), "d", &word).await;
-    assert_eq!(refused.body["code"], "key-backup", "{refused:?}");
+    assert_eq!(refused.body["code"], "key_backup", "{refused:?}");
     let forbidden = server.post(&eve, &format!("{path}/drills"), "d", &word).await;
     assert_eq!(forbidden.status, 403, "{forbidden:?}");
     let metrics = server.metrics().await;

@@ -157,7 +157,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     press();
     browser.await_text("#result.bad", "signature does not match");
     assert_eq!(used(), before + authenticator.counter_step());
-    desk.wait_for(&transfer, &["awaiting-approval"]);
+    desk.wait_for(&transfer, &["awaiting_approval"]);
 
     // A passkey that can't verify its user signs nothing.
     proxy.change(&[]);

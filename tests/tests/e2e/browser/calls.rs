@@ -66,7 +66,7 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
     let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
     admit(&strongroom, &destination, MINT);
     let transfer = request_mint(&strongroom, &custody, &destination);
-    let row = desk.wait_for(&transfer, &["awaiting-approval"])["transaction"].take();
+    let row = desk.wait_for(&transfer, &["awaiting_approval"])["transaction"].take();
     let values = json!({ "to": custody.address, "number_of_new_coins": "1250500000000000000000" });
     assert_eq!(row["call"], json!({ "function": MINT, "values": values }));
     let proposal = text(&row, "proposal");

@@ -30,13 +30,13 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     let stranger = strongroom.stranger_address(NETWORK);
     let stranger = Payment { destination: stranger, ..payment.clone() };
     let refused = desk.initiator().post("/transactions", &desk.request(&stranger));
-    assert_eq!(refused.refused(), "destination-allowlist");
+    assert_eq!(refused.refused(), "destination_allowlist");
     let (transfer, proposal) = desk.ask(&payment);
 
     let user = &desk.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];
     let rights = json!({"user": user, "roles": roles, "groups": ["approvers"]});
-    desk.change_users(&json!({ "change-rights": rights }));
+    desk.change_users(&json!({ "change_rights": rights }));
     let secret = desk.invite(user);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();

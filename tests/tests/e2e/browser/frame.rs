@@ -49,7 +49,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
 
 /// The script goes to where `#start` leads, after the user has signed in.
 fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
-    let page = "/deposits?state=pending-screening&q=a%26b#main";
+    let page = "/deposits?state=pending_screening&q=a%26b#main";
     for (opened, next) in [
         (page, page),
         ("/sign-in?to=//example.com", "/"),

@@ -89,7 +89,7 @@ impl<'a> Vasp<'a> {
         });
         let rules = policy["rules"].as_array_mut().unwrap();
         for (id, check) in
-            [("names", "service:names"), ("oracle", "service:oracle"), ("messages", "travel-rule")]
+            [("names", "service:names"), ("oracle", "service:oracle"), ("messages", "travel_rule")]
         {
             let effect = json!({ "cleared": { "check": check, "max_age_s": 86_400 } });
             rules.push(json!({ "id": id, "effect": effect }));
@@ -108,13 +108,13 @@ impl<'a> Vasp<'a> {
         let record = text(&self.compliance.run(&add), "record");
         let status = json!({ "active": { "class": "basic", "review_by": REVIEW_BY } });
         let request = json!({ "clients": [self.client], "status": status, "record": record });
-        self.agree(&json!({ "set-client-status": request }));
+        self.agree(&json!({ "set_client_status": request }));
     }
 
     fn admit(&self, other: &Self) {
         let mut counterparty = other.compliance.known_as.clone();
         counterparty["review_by"] = json!(REVIEW_BY);
-        self.agree(&json!({ "admit-counterparty": counterparty }));
+        self.agree(&json!({ "admit_counterparty": counterparty }));
     }
 
     /// Says whom the client wants to pay. The payee got a travel address from the counterparty VASP, which takes
@@ -134,8 +134,8 @@ impl<'a> Vasp<'a> {
         let began = Instant::now();
         let (transfer, proposal) =
             desk.ask(&self.custody.withdrawal(&other.custody.address, amount));
-        desk.wait_for(&transfer, &["awaiting-approval"]);
-        println!("`pending-screening` added {} ms to the payment", began.elapsed().as_millis());
+        desk.wait_for(&transfer, &["awaiting_approval"]);
+        println!("`pending_screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
     }
 
@@ -232,7 +232,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let refused = desk
         .initiator()
         .post("/transactions", &desk.request(&alices_bank.custody.withdrawal(&listed, amount)));
-    assert_eq!(refused.refused(), "destination-listed");
+    assert_eq!(refused.refused(), "destination_listed");
     let (refused, _) = desk.ask(&alices_bank.custody.withdrawal(&sanctioned, amount));
     desk.wait_for(&refused, &["refused"]);
 

@@ -82,7 +82,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
     let (transfer, withdrawal) = desk.ask(&payment);
-    desk.wait_for(&transfer, &["awaiting-approval"]);
+    desk.wait_for(&transfer, &["awaiting_approval"]);
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("only about clearing or holding"), "{refused}");
     let proposals = desk.initiator().get("/approvals?kind=screening").ok();
@@ -117,7 +117,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let passkey = keys.find_map(|key| key.get("webauthn")).unwrap();
     let vote = json!({ "vote": "approve", "key": passkey["key"], "signature": "00" });
     let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &vote);
-    assert_eq!(response.refused(), "approval-key-unknown");
+    assert_eq!(response.refused(), "approval_key_unknown");
     drop(compliance);
     strongroom.audit_and_stop();
 }

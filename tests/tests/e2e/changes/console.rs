@@ -77,7 +77,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     changed_by(&strongroom, &key, &["key", "refresh", &key.id]);
     // Requests without the right role, for an unknown signer, and with a wrong state.
     let asks = ["key", "refresh", &key.id];
-    console(&strongroom, &institution.auditor, &asks).complains(&["code role-missing"]);
+    console(&strongroom, &institution.auditor, &asks).complains(&["code role_missing"]);
     let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
     unreachable.complains(&["http://127.0.0.1:9", "refused"]);
     refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", "signer-1"]);
@@ -109,9 +109,9 @@ fn participants_are_changed_by_commands_with_clear_errors() {
 
     // One signer is quarantined and released, and another retires.
     let why = ["signer", "quarantine", &ids[0], "--reason", "a drill"];
-    refused(&strongroom, &why, &["code role-missing"]);
+    refused(&strongroom, &why, &["code role_missing"]);
     assert!(console(&strongroom, &institution.officer, &why).went_well);
-    refused(&strongroom, &["key", "refresh", &key.id], &["signer-quarantined", "signer-1"]);
+    refused(&strongroom, &["key", "refresh", &key.id], &["signer_quarantined", "signer-1"]);
     agreed(&strongroom, &["signer", "release", &ids[0]]);
     refused(&strongroom, &["signer", "release", &ids[0]], &["code "]);
     refused(&strongroom, &["signer", "retire", &ids[0]], &["code ", &key.id]);
@@ -170,7 +170,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     refused(
         &strongroom,
         &[&to_itself[..], &["--max-fee", "500000"]].concat(),
-        &["rotation-invalid"],
+        &["rotation_invalid"],
     );
     let to_safe = ["wallet", "rotate", &second, "--successor", &safe, "--fee-account", &account];
     agreed(&strongroom, &[&to_safe[..], &["--max-fee", "500000"]].concat());
@@ -191,7 +191,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
         output.responses.iter().find(|response| response["wallet"] == wallet).unwrap().clone()
     };
     assert!(
-        text(&response_for(&output, &third), "not_asked").contains("rotation-invalid"),
+        text(&response_for(&output, &third), "not_asked").contains("rotation_invalid"),
         "{wrong}"
     );
     strongroom.desk.approve(&text(&response_for(&output, &old)["asked"], "proposal"));

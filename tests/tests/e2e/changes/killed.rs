@@ -13,10 +13,10 @@ use strongroom_sandbox::journey::TIMEOUT;
 
 /// The events after which a process is killed, and how many of them.
 const POINTS: [(&str, usize); 4] = [
-    ("key.change-approved", 1),
-    ("key.round-published", 1),
-    ("key.round-published", 3),
-    ("key.epoch-confirmed", 1),
+    ("key.change_approved", 1),
+    ("key.round_published", 1),
+    ("key.round_published", 3),
+    ("key.epoch_confirmed", 1),
 ];
 
 impl ThresholdKey {
@@ -25,10 +25,10 @@ impl ThresholdKey {
     fn begin(&self, kind: &str, more: usize) {
         let proposal = self.propose_change(&json!({}));
         let seen = self.events(kind);
-        let advanced = self.events("key.epoch-advanced");
+        let advanced = self.events("key.epoch_advanced");
         self.desk.approve(&proposal);
         let started = Instant::now();
-        while self.events(kind) < seen + more && self.events("key.epoch-advanced") == advanced {
+        while self.events(kind) < seen + more && self.events("key.epoch_advanced") == advanced {
             assert!(started.elapsed() < TIMEOUT, "no {kind}");
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -59,12 +59,12 @@ fn all_signers_end_in_one_epoch_even_if_one_is_killed() {
     strongroom.withdraw(&payment);
     // One signer hangs while the others exchange messages; then one of those is killed.
     strongroom.signers[2].signal("STOP");
-    key.begin("key.round-published", 2);
+    key.begin("key.round_published", 2);
     strongroom.signers[0].kill();
     strongroom.signers[0].start();
     strongroom.signers[2].signal("CONT");
     key.ends_well(&strongroom.signers, epoch);
-    assert!(key.events("key.change-retried") > 0, "who lost its part begins again");
+    assert!(key.events("key.change_retried") > 0, "who lost its part begins again");
     for signer in 0..3 {
         strongroom.signers[signer].kill();
         strongroom.withdraw(&payment);

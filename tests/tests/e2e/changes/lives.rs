@@ -78,10 +78,10 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let keys = json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2,
         "participants": strongroom.desk.signers.iter().take(3).collect::<Vec<_>>()});
     let refused = strongroom.desk.initiator().post("/keys", &keys);
-    assert_eq!(refused.refused(), "signer-quarantined");
+    assert_eq!(refused.refused(), "signer_quarantined");
     let path = format!("/keys/{}/changes", key.id);
     let refused = strongroom.desk.initiator().post(&path, &json!({}));
-    assert_eq!(refused.refused(), "signer-quarantined");
+    assert_eq!(refused.refused(), "signer_quarantined");
 
     key.change(&json!({"dropped": [attacker.clone()]}));
     assert_eq!(key.participants().len(), 2);

@@ -170,7 +170,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     strongroom.signers[2].signal("CONT");
     let epoch = key.await_change();
     assert!(epoch > 1, "the change came to nothing: {}", key.details());
-    assert!(key.events("key.change-retried") > 0, "who lost its part begins again");
+    assert!(key.events("key.change_retried") > 0, "who lost its part begins again");
     assert!(key.participants().contains(&lost));
     // With another signer away, this one must sign with its new share.
     strongroom.signers[1].kill();

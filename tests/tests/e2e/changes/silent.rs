@@ -25,7 +25,7 @@ fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let reason = key.details()["change_reason"].take();
     assert!(has_reason(&reason, "key_change_timed_out", &json!({ "timeout": 4 })), "{reason}");
     assert!(reason.to_string().contains(&silent), "{reason}");
-    assert_eq!(key.events("key.change-failed"), 1);
+    assert_eq!(key.events("key.change_failed"), 1);
 
     // If two participants are silent, the reason names both.
     strongroom.signers[1].signal("STOP");

@@ -54,7 +54,7 @@ impl<'a> AirGappedSigners<'a> {
         let alerts = self.desk.initiator().get("/alerts").ok();
         let alerts = alerts.as_array().unwrap().iter();
         let alerts: String =
-            alerts.filter(|alert| alert["role"] == "key-custodian").map(Value::to_string).collect();
+            alerts.filter(|alert| alert["role"] == "key_custodian").map(Value::to_string).collect();
         self.hosts.iter().filter(|host| alerts.contains(&host.id)).collect()
     }
 

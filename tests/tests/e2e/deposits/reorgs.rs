@@ -28,7 +28,7 @@ async fn a_reorg_before_the_credit_delays_it() {
     assert_eq!(watched.total(), 0);
     node.mine(CONFIRMATIONS - 2);
     watched.until_credited(deposit).await;
-    assert_eq!(watched.history(deposit).await, ["seen", "reverted", "seen-again", "credited"]);
+    assert_eq!(watched.history(deposit).await, ["seen", "reverted", "seen_again", "credited"]);
     assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
     watched.assert_replays().await;
     watching.kill();
@@ -52,7 +52,7 @@ async fn a_credited_deposit_that_is_mined_again_is_credited_again() {
         .await;
     assert_eq!(
         watched.history(deposit).await,
-        ["seen", "credited", "reverted", "seen-again", "credited"]
+        ["seen", "credited", "reverted", "seen_again", "credited"]
     );
     assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
     watched.assert_replays().await;

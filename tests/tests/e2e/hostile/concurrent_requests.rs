@@ -26,7 +26,7 @@ fn maybe_signed(cluster: &Cluster, signer: usize) -> usize {
     let journal = std::fs::read_to_string(cluster.signers[signer].data.join("journal")).unwrap();
     // A line is `checksum sequence batch remaining json`, and the JSON is the record.
     let records = journal.lines().filter_map(|line| line.splitn(5, ' ').nth(4));
-    records.filter(|record| record.contains("maybe-signed")).collect::<BTreeSet<_>>().len()
+    records.filter(|record| record.contains("maybe_signed")).collect::<BTreeSet<_>>().len()
 }
 
 /// Sends a signer the rest of the honest log, and a witnessed checkpoint of it.

@@ -104,16 +104,16 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
         }),
         ("chain-unknown-event", |ledger, _| {
-            payload(ledger, r#"["open-reserves",["governance","governance.trust-me",{}]]"#)
+            payload(ledger, r#"["open_reserves",["governance","governance.trust-me",{}]]"#)
         }),
         ("chain-event-spelled-otherwise", |ledger, wallet| {
             let (account, transfer) = (wallet.account, wallet.intent().transfer);
             let fields = format!(r#"{{ "transfer":"{transfer}"}}"#);
-            let event = format!(r#"["account-{account}","account.hold-voided",{fields}]"#);
-            payload(ledger, format!(r#"["open-reserves",{event}]"#))
+            let event = format!(r#"["account-{account}","account.hold_voided",{fields}]"#);
+            payload(ledger, format!(r#"["open_reserves",{event}]"#))
         }),
         ("chain-unknown-stream", |ledger, _| {
-            payload(ledger, r#"["open-reserves",["trust","account.hold-voided",{}]]"#)
+            payload(ledger, r#"["open_reserves",["trust","account.hold_voided",{}]]"#)
         }),
     ]
 }

@@ -117,7 +117,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
 fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
     let any_address = Address::ANY.parse().unwrap();
     for (network, address, name) in
-        [(NETWORK, any_address, "any-payee"), (vault.network, funding.clone(), "own-node")]
+        [(NETWORK, any_address, "any-payee"), (vault.network, funding.clone(), "own_node")]
     {
         policy.destinations.push(Destination {
             network,

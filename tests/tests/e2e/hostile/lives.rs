@@ -442,6 +442,6 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
         );
     });
     let text = std::fs::read_to_string(&journal).unwrap();
-    let maybe_signed = text.lines().filter(|line| line.contains("maybe-signed")).count();
+    let maybe_signed = text.lines().filter(|line| line.contains("maybe_signed")).count();
     assert_eq!(maybe_signed, 2, "{text}");
 }

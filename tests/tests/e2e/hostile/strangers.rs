@@ -48,7 +48,7 @@ fn invalid_requests_and_frames_are_refused() {
         ("wire-request-that-there-is-not", r#"{"request":"sign-digest","digest":"00"}"#),
         ("wire-request-with-field-more", r#"{"request":"extend","entries":[],"really":true}"#),
         ("wire-request-without-its-fields", r#"{"request":"commit"}"#),
-        ("wire-id-that-is-none", r#"{"request":"begin-ceremony","key":"../../etc"}"#),
+        ("wire-id-that-is-none", r#"{"request":"begin_ceremony","key":"../../etc"}"#),
         ("wire-list", "[]"),
         ("wire-deep-nest", &deep),
     ];

@@ -229,6 +229,6 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     cosigned(cluster.reader(0).ask(&cluster.ledger.cosign(0)));
     let journal = std::fs::read_to_string(cluster.signers[0].data.join("journal")).unwrap();
     let maybe_signed =
-        |line: &&str| line.contains("maybe-signed") && line.contains(&transfer.to_string());
+        |line: &&str| line.contains("maybe_signed") && line.contains(&transfer.to_string());
     assert!(journal.lines().any(|line| maybe_signed(&line)), "what was recorded is not forgotten");
 }

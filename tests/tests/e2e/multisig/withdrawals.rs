@@ -96,12 +96,12 @@ fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
     strongroom.server.kill();
     strongroom.server.start();
     strongroom.settle(NETWORK, &transfer);
-    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     // The change pays the next withdrawal, without one of the possible signers.
     strongroom.signers[0].kill();
     let second = strongroom.withdraw(&payment(&strongroom, &custody, amount));
     let transfer = text(&second["transaction"], "transaction");
-    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     strongroom.verify_log();
     strongroom.stop();
 }
@@ -126,7 +126,7 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let (_, amount, _) = amounts(NETWORK);
     let (transfer, proposal) = strongroom.desk.ask(&payment(&strongroom, &custody, amount));
     let early = psbt(&strongroom, &["export", &transfer]).unwrap_err();
-    assert!(early.contains("transfer-state"), "{early}");
+    assert!(early.contains("transfer_state"), "{early}");
     strongroom.desk.approve(&proposal);
     let path = format!("/transactions/{transfer}");
     let story = strongroom.desk.waits_with_params(
@@ -161,7 +161,7 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert_eq!(imported["places"].as_array().map(Vec::len), Some(1), "{imported}");
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(bring(), imported);
-    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     // The signatures of one payment can't be used for another.
     let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
     strongroom.desk.waits_with_params(&next, "multisig_incomplete", &progress(1, 2));
@@ -202,7 +202,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let imported = psbt(&strongroom, &["import", &transfer, psbt_file.to_str().unwrap()]).unwrap();
     assert_eq!(imported["places"].as_array().map(Vec::len), Some(4), "{imported}");
     strongroom.settle(NETWORK, &transfer);
-    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 7);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 7);
     strongroom.verify_log();
     strongroom.stop();
 }
@@ -221,7 +221,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     node.must("sendrawtransaction", json!([first.raw]));
     strongroom.settle(NETWORK, &first.transfer);
     assert_eq!(
-        count(&strongroom, &first.transfer, "transfer.partially-signed"),
+        count(&strongroom, &first.transfer, "transfer.partially_signed"),
         1,
         "none came back"
     );
@@ -230,7 +230,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     cancel_on_chain(&strongroom, &second.transfer);
     node.must("sendrawtransaction", json!([second.raw]));
     strongroom.desk.await_transfer(&second.transfer, |story| {
-        kinds(story).any(|kind| kind == "transfer.attempt-found")
+        kinds(story).any(|kind| kind == "transfer.attempt_found")
     });
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.desk.wait_for(&second.transfer, &["confirmed"]);
@@ -246,7 +246,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     cancel_on_chain(&strongroom, &fourth.transfer);
     session.cancel("gone", &fourth.transfer);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.desk.wait_for(&fourth.transfer, &["canceled-on-chain"]);
+    strongroom.desk.wait_for(&fourth.transfer, &["canceled_on_chain"]);
 
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.desk.institution.genesis;
@@ -335,7 +335,7 @@ impl CosignerSession<'_> {
 fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.cancel_stuck(transfer);
     strongroom.desk.await_transfer(transfer, |story| {
-        kinds(story).any(|kind| kind == "transfer.return-authorized")
+        kinds(story).any(|kind| kind == "transfer.return_authorized")
             && has_reason(
                 &story["transaction"]["state_reason"],
                 "multisig_incomplete",

@@ -266,8 +266,8 @@ impl ObservedWallet {
 
         // A quorum can't credit it on the server's word.
         let credit = json!({ "discrepancy": discrepancy, "amount": surplus.to_string() });
-        let proposal = json!({ "subject": { "credit-discrepancy": credit } });
-        assert_eq!(officer.post("/proposals", &proposal).refused(), "observers-missing");
+        let proposal = json!({ "subject": { "credit_discrepancy": credit } });
+        assert_eq!(officer.post("/proposals", &proposal).refused(), "observers_missing");
         self.strongroom.observer().start();
         await_signature(&self.strongroom, AttestedFact::Discrepancy(discrepancy.parse().unwrap()));
         let response = officer.post("/proposals", &proposal).ok();

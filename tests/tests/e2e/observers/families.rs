@@ -155,7 +155,7 @@ impl Depositor {
 
     /// Waits until the API says that a deposit of the account waits for the observer.
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
-        self.await_deposits(strongroom, "pending-screening", |page| {
+        self.await_deposits(strongroom, "pending_screening", |page| {
             has_reason(
                 &page["items"][0]["state_reason"],
                 "attestations_missing",
@@ -388,7 +388,7 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Cancel
         let CanceledPayment { transfer, payment, balance } = canceled_on_chain;
         let network = canceled_on_chain.network();
         println!("{network}: a real cancellation frees the money");
-        let state = if canceled_on_chain.must_expire() { "failed" } else { "canceled-on-chain" };
+        let state = if canceled_on_chain.must_expire() { "failed" } else { "canceled_on_chain" };
         strongroom.desk.wait_for(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
         let min_balance = balance + amounts(network).0 - payment.max_fee;
@@ -422,7 +422,7 @@ fn only_true_reserves_are_proven(
     models: &[DepositSeen],
 ) {
     let officer = strongroom.desk.security_officer();
-    let proposal = officer.post("/proposals", &json!({ "subject": { "prove-reserves": {} } })).ok();
+    let proposal = officer.post("/proposals", &json!({ "subject": { "prove_reserves": {} } })).ok();
     strongroom.desk.approve(&text(&proposal, "proposal"));
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["state"] == "committed");
     // The server counts no wallet until its configuration lets it compare balances.

@@ -116,8 +116,8 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     let cancellation = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_eq!(cancellation["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let fees: u128 = ended(&strongroom, &transfers, "canceled-on-chain").iter().map(fee_paid).sum();
-    assert_eq!(fees, fee_paid(&strongroom.desk.wait_for(&batch, &["canceled-on-chain"])));
+    let fees: u128 = ended(&strongroom, &transfers, "canceled_on_chain").iter().map(fee_paid).sum();
+    assert_eq!(fees, fee_paid(&strongroom.desk.wait_for(&batch, &["canceled_on_chain"])));
     assert_eq!(strongroom.desk.available(&payments[0].custody.account), before - fees);
 
     // The next batch spends the cancellation's output.

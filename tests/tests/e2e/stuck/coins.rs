@@ -86,7 +86,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     assert_eq!(pool(&strongroom), [text(&canceled, "txid")]);
     assert!(fee_of(&canceled) > fee_of(&paid));
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    let story = strongroom.desk.wait_for(&transfer, &["canceled-on-chain"]);
+    let story = strongroom.desk.wait_for(&transfer, &["canceled_on_chain"]);
     let left = strongroom.desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story), "everything but the fee is the client's again");
     strongroom.audit();

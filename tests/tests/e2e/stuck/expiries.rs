@@ -88,7 +88,7 @@ fn a_canceled_cardano_payment_spends_its_utxos() {
     let canceled = desk.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
+    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);

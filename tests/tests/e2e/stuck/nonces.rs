@@ -56,7 +56,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
+    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     strongroom.audit();
@@ -92,7 +92,7 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     strongroom.desk.await_attempt(&first, 2, "broadcast_at");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
     strongroom.desk.wait_for(&second, &["confirmed"]);
-    strongroom.desk.wait_for(&first, &["canceled-on-chain"]);
+    strongroom.desk.wait_for(&first, &["canceled_on_chain"]);
     strongroom.audit();
 }
 
@@ -141,7 +141,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     assert!(mentions(&desk.await_alert("foreign_transaction_confirmed"), "next nonce is 2"));
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
-    let action = json!({ "cancel-on-chain": { "excluded_by": excluded_by } });
+    let action = json!({ "cancel_on_chain": { "excluded_by": excluded_by } });
     desk.resolve_stuck(&transfer, &action);
     desk.wait_for(&transfer, &["failed"]);
 
@@ -185,7 +185,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let paid = desk.wait_for(&second, &["confirmed"]);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&first, &["canceled-on-chain"]);
+    let story = desk.wait_for(&first, &["canceled_on_chain"]);
     assert!(fee_paid(&story) > cheap, "{story}");
     let spent = amounts(network).1 / 10 + fee_paid(&paid) + cheap;
     let left = desk.available(&payments[0].custody.account);

@@ -56,7 +56,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
         story["attempts"].as_array().unwrap().iter().any(is_canceled)
     });
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    desk.wait_for(&transfer, &["canceled-on-chain"]);
+    desk.wait_for(&transfer, &["canceled_on_chain"]);
     assert_eq!(received(1), 0);
 
     let transfer = desk.start_withdrawal(&payments[2]);

@@ -40,7 +40,7 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
+    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);

@@ -120,11 +120,11 @@ fn every_verdict_records_its_reason() {
     let decision = TestTransfer::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
-    let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker-not-checker"];
+    let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker_not_checker"];
     assert_eq!(names[..6], expected);
     assert_eq!(
         names[6..],
-        ["max-fee", "permit"],
+        ["max_fee", "permit"],
         "`d-gas` is for another network and has no verdict"
     );
     let recorded: Vec<_> = decision.verdicts.into_iter().map(|verdict| verdict.reason).collect();

@@ -111,8 +111,8 @@ fn with_amounts_of(network: Network, rules: &str) -> String {
         return rules.to_owned();
     };
     rules
-        .replace("up-to = \"20\"", &format!("up-to = \"{}\"", scale.saturating_mul(20)))
-        .replace("up-to = \"1\"", &format!("up-to = \"{scale}\""))
+        .replace("up_to = \"20\"", &format!("up_to = \"{}\"", scale.saturating_mul(20)))
+        .replace("up_to = \"1\"", &format!("up_to = \"{scale}\""))
         .replace("max = \"25 ", &format!("max = \"{} ", scale.saturating_mul(25)))
         .replace("max = \"0.001 ", &format!("max = \"{max_fee} "))
 }

@@ -213,15 +213,15 @@ fn specification(allowed: &Address) -> String {
     }
     let _ = write!(
         text,
-        "[policy]\nschema = 1\nproposals-stay-open = \"1h\"\n\
+        "[policy]\nschema = 1\nproposals_stay_open = \"1h\"\n\
          [policy.confirmations]\nlitecoin-regtest = 6\n\
          [[policy.destination]]\nnetwork = \"litecoin-regtest\"\naddress = \"{allowed}\"\n\
          label = \"exchange\"\n\
          [[policy.rule]]\nid = \"what-we-pay\"\npermit = true\n\
-         [[policy.rule]]\nid = \"fees\"\nmax-fee = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
+         [[policy.rule]]\nid = \"fees\"\nmax_fee = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
          [[policy.rule]]\nid = \"amounts\"\n\
          [policy.rule.tiers]\nasset = \"litecoin-regtest/ltc\"\n\
-         tiers = [{{ up-to = \"0.5\", require = [\"2 of board\"] }}]\n"
+         tiers = [{{ up_to = \"0.5\", require = [\"2 of board\"] }}]\n"
     );
     text.push_str(&witnesses::specification());
     text

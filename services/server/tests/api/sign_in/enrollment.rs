@@ -66,7 +66,7 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     let id = format!("/approvals/{}", uuid::Uuid::new_v4());
     ada.own("POST", &id, &vote).await.is_problem(403, "step-up-needed");
     let stepping = ada.own("POST", "/session/step-up", &Value::Null).await;
-    stepping.is_problem(403, "refused/role-missing");
+    stepping.is_problem(403, "refused/role_missing");
     ada.add_passkey().await.is_problem(403, "step-up-needed");
     let reply = ada.enroll("ada").await;
     ada.enter(reply);

@@ -134,7 +134,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     assert!(matches!(client(78).entries(0, 0).await, Err(AskError::Unavailable(_))));
     // The rules refuse it, so its signature and its body were accepted.
     let list = json!({ "list": "own", "sha256": "00".repeat(32) });
-    let body = json!({ "subject": { "accept-list": list } });
+    let body = json!({ "subject": { "accept_list": list } });
     let refused = client(SEED).post("/api/v1/proposals", "once-0000000001", &body).await;
     assert!(matches!(refused, Err(AskError::Refused(_))), "{refused:?}");
     server.stop().await;
@@ -166,7 +166,7 @@ async fn signatures_from_before_a_start_must_be_made_again() {
 async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![service_account(&clock, &["read-me"], &["192.0.2.0/24"])]);
+    home.agree(vec![service_account(&clock, &["read_me"], &["192.0.2.0/24"])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let mut browser = Browser::new(&server);

@@ -100,7 +100,7 @@ fn the_catalog_has_a_case_for_each_rule_of_a_signer() {
             )
         })
     };
-    let rules = ErrorCode::ALL.iter().filter(|code| code.id().starts_with("signer-"));
+    let rules = ErrorCode::ALL.iter().filter(|code| code.id().starts_with("signer_"));
     let missing: Vec<_> = rules.filter(|code| !provoked(code)).collect();
     assert!(missing.is_empty(), "no case provokes {missing:?}");
 }

@@ -240,7 +240,7 @@ fn keep_files(reader: &Reader<'_>) {
 /// Transfers with an attempt, in the order of the log.
 fn authorized(entries: &[LogEntry]) -> Vec<TransferId> {
     let events = entries.iter().flat_map(|line| events(line.payload.as_bytes()));
-    let attempts = events.filter(|event| event.kind == "transfer.attempt-authorized");
+    let attempts = events.filter(|event| event.kind == "transfer.attempt_authorized");
     let transfers = attempts.map(|event| event.stream.replace("transfer-", "").parse().unwrap());
     transfers.collect()
 }

@@ -45,7 +45,6 @@ define_reasons! {
     cancel_of_internal_transfer() =
         "an internal transfer has no initiator who could cancel it",
         next "Ask a security officer to stop it";
-    cancel_by_other_user() = "only the transfer's initiator can cancel it";
     cancel_in_wrong_state(state: &str) = "a transfer in the state {state} can't be canceled";
     signing_before_approval() = "the transfer can't be signed until it is approved";
     signing_in_wrong_state(state: &str) = "a transfer in the state {state} can't be signed";
@@ -65,7 +64,6 @@ define_reasons! {
     first_checkpoint_pending() = "the first checkpoint is still being signed";
 
     // Jobs.
-    outbox_idle() = "waiting for new log entries";
     mail_rejected(user: UserId, status: u16) =
         "the mail server rejected a message to user {user} with the code {status}",
         next "Correct the user's e-mail address, or check the mail server's log";

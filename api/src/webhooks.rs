@@ -7,10 +7,11 @@ use std::{
     time::Duration,
 };
 
-use crate::reasons;
 use strongroom_commands::{
     Bus, recorded,
-    worker::{Job, Next, StateReason, StepError, Wakeup, Worker, after},
+    worker::{
+        Job, Next, StateReason, StepError, Wakeup, Worker, after, reasons::awaiting_new_entries,
+    },
 };
 use strongroom_domain::{
     Intent, ProposalId, RecordedEntry, RecordedEvent, Stream, Timestamp, TransferId,
@@ -169,7 +170,7 @@ impl Job for OutboxWriter {
         let from = Position::new(progress.cursor.saturating_add(1)).unwrap_or(Position::FIRST);
         let log_end = self.bus.log().head().position.get();
         let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
-        let idle = Next::Wait(StateReason::new(reasons::outbox_idle()).until(progress.next));
+        let idle = Next::Wait(StateReason::new(awaiting_new_entries()).until(progress.next));
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
             return Ok(idle);
         };

@@ -13,6 +13,7 @@ use strongroom_domain::{
     Stream, TransferId, UserId, decide,
     governance::Role,
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
+    reasons::transfer_cancel_requires_initiator,
     transfer::TransferEvent,
     wallet::OutPoint,
 };
@@ -279,9 +280,11 @@ impl Application {
             Refusal::new(ErrorCode::NotTheInitiator, reasons::cancel_of_internal_transfer())
         })?;
         if caller.user != initiator {
-            return Err(
-                Refusal::new(ErrorCode::NotTheInitiator, reasons::cancel_by_other_user()).into()
-            );
+            return Err(Refusal::new(
+                ErrorCode::NotTheInitiator,
+                transfer_cancel_requires_initiator(),
+            )
+            .into());
         }
         let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
         let proposal = proposal.ok_or_else(|| {

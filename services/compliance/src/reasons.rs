@@ -5,7 +5,12 @@
 
 use strongroom_domain::{
     Address, Asset, ClientId, Digest, Network, Reason, SubjectId, Timestamp, TransferId,
-    policy::Label, screening::ScreeningCheck,
+    policy::Label,
+};
+
+pub(crate) use strongroom_domain::reasons::{
+    check_awaits_client, check_awaits_counterparty, check_awaits_officers, check_awaits_service,
+    client_offboarded,
 };
 
 strongroom_domain::define_reasons! {
@@ -14,8 +19,6 @@ strongroom_domain::define_reasons! {
     intake_not_permitted(scope: &str) =
         "this request requires a service account with the initiator role, and either no scopes or \
          the scope {scope}";
-    client_offboarded(client: ClientId, since: Timestamp) =
-        "client {client} was offboarded at {since}";
     identity_already_stored() =
         "identity data for this client already exists, and a service account can't change it",
         next "Ask a compliance officer to run `strongroom-compliance data add`";
@@ -83,13 +86,6 @@ strongroom_domain::define_reasons! {
         "the sanctions oracle on {network} returned no valid result";
 
     // The Travel Rule.
-    check_awaits_service(check: ScreeningCheck) =
-        "the {check} check is waiting for the compliance server or a screening service";
-    check_awaits_counterparty(check: ScreeningCheck) =
-        "the {check} check is waiting for the counterparty VASP";
-    check_awaits_client(check: ScreeningCheck) = "the {check} check is waiting for the client";
-    check_awaits_officers(check: ScreeningCheck) =
-        "the {check} check is waiting for compliance officers";
     awaiting_counterparty_contact(transfer: TransferId) =
         "transfer {transfer} is waiting for the contact at the counterparty VASP",
         next "Send them the link that `strongroom-compliance travel link {transfer}` prints";

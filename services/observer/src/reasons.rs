@@ -32,7 +32,7 @@ strongroom_domain::define_reasons! {
     block_unconfirmed(required: u32) = "that block has fewer than {required} confirmations";
     block_hash_differs() = "the chain's block at that height has a different hash";
     deposit_not_in_block() = "that block doesn't contain it";
-    deposit_from_unrecorded_transfer() =
+    deposit_source_unrecorded() =
         "it came from one of our addresses, and the log has no matching transfer";
     deposit_details_differ() = "that block has a different deposit at the same txid and index";
     source_addresses_unavailable() =
@@ -58,7 +58,7 @@ strongroom_domain::define_reasons! {
     awaiting_next_attestation() = "waiting to sign the next attestation";
 
     // Step errors.
-    node_busy_scanning() = "the node is busy with another scan";
+    observer_node_busy() = "the node is busy with another scan";
     node_missing_block(height: u64) = "the node doesn't have block {height}";
     custody_server_unavailable() = "the custody server is unavailable";
     custody_server_refused() = "the custody server refused the request";

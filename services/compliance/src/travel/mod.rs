@@ -256,10 +256,10 @@ impl TravelRuleService {
             && newest.verdict == verdict
         {
             let reason = match party {
-                Party::Service => reasons::check_awaits_service(check),
-                Party::Counterparty => reasons::check_awaits_counterparty(check),
-                Party::Client => reasons::check_awaits_client(check),
-                Party::Human => reasons::check_awaits_officers(check),
+                Party::Service => reasons::check_awaits_service(&check),
+                Party::Counterparty => reasons::check_awaits_counterparty(&check),
+                Party::Client => reasons::check_awaits_client(&check),
+                Party::Human => reasons::check_awaits_officers(&check),
             };
             return Ok(Next::Wait(StateReason::new(reason)));
         }

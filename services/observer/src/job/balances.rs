@@ -168,7 +168,7 @@ impl Observer {
         let scan =
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };
-        let busy = || StepError::Unavailable(reasons::node_busy_scanning());
+        let busy = || StepError::Unavailable(reasons::observer_node_busy());
         let (holdings, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
         Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
     }

@@ -202,7 +202,7 @@ impl Observer {
             Some(on_chain)
                 if self.custody.read(|state| is_from_unrecorded_payment(state, on_chain)) =>
             {
-                Some(reasons::deposit_from_unrecorded_transfer())
+                Some(reasons::deposit_source_unrecorded())
             }
             Some(on_chain) => mismatch(chain.network, seen, on_chain),
         })

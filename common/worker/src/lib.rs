@@ -711,7 +711,7 @@ impl<J: Job> Schedule<J> {
                 (retry, Some(StateReason::new(reason)))
             }
             Err(StepError::Failed(reason)) => {
-                let reason = reasons::repeated_failure(reason, SET_ASIDE_INTERVAL);
+                let reason = with_next_step(reason);
                 (SET_ASIDE_INTERVAL, Some(StateReason::new(reason).alert(Role::Administrator)))
             }
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
@@ -811,6 +811,14 @@ fn between(from: Timestamp, to: Timestamp) -> Duration {
     Duration::from_micros(to.micros().saturating_sub(from.micros()))
 }
 
+/// Gives a repeated failure the generic next step, unless it has a more specific one.
+fn with_next_step(failure: Reason) -> Reason {
+    if failure.next_step_template().is_some() {
+        return failure;
+    }
+    reasons::repeated_failure(failure, SET_ASIDE_INTERVAL)
+}
+
 impl From<Refusal> for StepError {
     fn from(refusal: Refusal) -> Self {
         Self::Failed(refusal.reason)
@@ -820,10 +828,7 @@ impl From<Refusal> for StepError {
 /// No family serves the network, which is a bug.
 impl From<TransactionError> for StepError {
     fn from(error: TransactionError) -> Self {
-        match error {
-            TransactionError::Check(reason) => Self::Failed(reason),
-            TransactionError::Format { .. } => Self::failed(error),
-        }
+        Self::Failed(error.into_reason())
     }
 }
 

@@ -57,5 +57,5 @@ strongroom_domain::define_reasons! {
         next "Open a channel, or refill the node";
     inbound_liquidity_exhausted() =
         "the Lightning node has no inbound liquidity",
-        next "Open a channel, or refill the node";
+        next "Have a peer open a channel to the node (docs/operate/lightning.md)";
 }

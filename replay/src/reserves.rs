@@ -15,8 +15,8 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, path::Path};
 use strongroom_domain::{
-    Address, Amount, Asset, Command, Digest, Event, Network, RecordedEntry, State, Stream, Tokens,
-    WalletId, decide,
+    Address, Amount, Asset, Command, Digest, Event, Network, ReasonRenderer, RecordedEntry, State,
+    Stream, Tokens, WalletId, decide,
     deposit::{BlockRef, Deposit},
     reserves::{Claims, Counted, Epoch, EpochClaims, HeldAsset, ReservesEvent, Sealed, Total},
     transfer::Transfer,
@@ -338,7 +338,9 @@ fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Findin
     // Hiding the totals would add another event, and not change this one.
     let seal = Command::SealReserves { epoch, unproven, hidden: None, user: sealed.user };
     let decided = decide(state, seal, state.time);
-    let decided = decided.map_err(|refusal| bad(refusal.to_string()))?;
+    let decided = decided.map_err(|refusal| {
+        bad(format!("{}: {}", refusal.code, ReasonRenderer::new(state).summary(&refusal.reason)))
+    })?;
     let expected = Event::from(ReservesEvent::from(sealed.clone()));
     if decided.iter().any(|(_, event)| *event == expected) {
         return Ok(());

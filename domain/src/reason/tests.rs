@@ -48,6 +48,14 @@ fn a_signers_refusal_keeps_its_diagnostic_on_the_wire() {
 }
 
 #[test]
+fn a_signers_deeply_nested_reason_is_truncated_on_receipt() {
+    let deep = (0..40).fold(daily_limit(), |cause, _| wrapped(cause));
+    let refusal = Refusal::new(ErrorCode::Policy, deep);
+    let received: Refusal = serde_json::from_value(json!(refusal)).unwrap();
+    assert!(received.reason.fits_in_log());
+}
+
+#[test]
 fn a_message_has_human_units_and_ends_with_the_next_step_of_its_cause() {
     assert_eq!(wrapped(daily_limit()).to_string(), "denied: 6.52 LTC in 24 hours. Wait 24 hours");
     for (seconds, shown) in [(0, "0 seconds"), (5400, "1 hour 30 minutes"), (604_800, "7 days")] {
@@ -120,6 +128,10 @@ fn the_catalog_follows_its_conventions() {
         assert!(codes.insert(code), "{code} is defined twice");
         for name in params.iter().chain([code]) {
             assert!(Identifier::try_from((*name).to_owned()).is_ok(), "{name} can't be read back");
+        }
+        // A malicious signer could nest the code in itself, doubling the message at each level.
+        for name in *params {
+            assert!(summary.matches(&format!("{{{name}}}")).count() <= 1, "{code} repeats {name}");
         }
         for text in next_step.iter().chain([summary]) {
             assert!(!text.ends_with('.'), "{code} ends with a period");

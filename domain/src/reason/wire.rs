@@ -21,9 +21,12 @@ pub(crate) fn serialize<S: Serializer>(reason: &Reason, serializer: S) -> Result
         .serialize(serializer)
 }
 
+/// Applies the log's limits, because the server also renders and serves a signer's reasons that it
+/// never logs, in alerts and state reasons.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Reason, D::Error> {
     let WireReason { code, params, diagnostic } = WireReason::deserialize(deserializer)?;
-    Ok(Reason(Box::new(ReasonParts { code, params, template: None, diagnostic })))
+    Ok(Reason(Box::new(ReasonParts { code, params, template: None, diagnostic }))
+        .truncated_for_log())
 }
 
 impl Reason {

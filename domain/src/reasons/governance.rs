@@ -172,8 +172,8 @@ crate::define_reasons! {
          required)",
         next "Collect the missing signatures from each of its groups";
     protocol_version_unsupported(version: u32, newest: u32) =
-        "protocol version {version} of the log needs release {version}.0 or newer, but this build \
-         supports only versions up to {newest}",
+        "the log's protocol version needs release {version}.0 or newer, but this build supports \
+         only versions up to {newest}",
         next "Upgrade it";
     protocol_version_not_newer(current: u32) =
         "the log is already at protocol version {current}, and can only be upgraded",

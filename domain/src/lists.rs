@@ -134,7 +134,7 @@ impl SanctionsLists {
     /// contents, and is not from an older or much shorter file that officers have not accepted.
     fn check(&self, read: &ListRead) -> Result<(), Refusal> {
         if !read.list.is_id() {
-            return refuse(reasons::sanctions_list_name_invalid());
+            return refuse(reasons::sanctions_list_name_invalid(&read.list));
         }
         if read.added.len().saturating_add(read.removed.len()) > MAX_CHANGES {
             return refuse(reasons::sanctions_update_too_large(MAX_CHANGES));

@@ -50,7 +50,7 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
 /// Looks up an asset's on-chain identifier in the institution's policy.
 pub(super) fn unit_of(tokens: &Tokens, asset: Asset) -> Result<Unit, TransactionError> {
     let unit = tokens.get(asset).and_then(Unit::from_token);
-    unit.ok_or_else(|| reasons::transaction_asset_not_admitted(asset).into())
+    unit.ok_or_else(|| reasons::token_not_in_policy(asset).into())
 }
 
 /// Looks up the asset for an on-chain identifier in the institution's policy.

@@ -258,9 +258,7 @@ impl UnpricedPayment<'_> {
             return build_transfer(chain, &payment, nonce, gas).map_err(impossible);
         }
         if !intent.asset.is_native() {
-            return Err(PlanError::Impossible(reasons::transaction_asset_not_admitted(
-                intent.asset,
-            )));
+            return Err(PlanError::Impossible(reasons::token_not_in_policy(intent.asset)));
         }
         let amount = intent.amount_after_fee(Amount::new(tx_params.other_costs_reserve()))?;
         let intent = Intent { amount, ..intent.clone() };

@@ -154,7 +154,7 @@ fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
         return Ok(None);
     }
     let mint = tokens.get(intent.asset).and_then(|token| token::mint(intent.network(), token));
-    let unknown = || PlanError::Impossible(reasons::transaction_asset_not_admitted(intent.asset));
+    let unknown = || PlanError::Impossible(reasons::token_not_in_policy(intent.asset));
     mint.map(Some).ok_or_else(unknown)
 }
 

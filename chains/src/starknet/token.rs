@@ -60,7 +60,7 @@ pub fn asset_of(tokens: &Tokens, network: Network, contract: &Word) -> Option<As
 
 /// Converts a payment to the `transfer` call that makes it.
 pub(super) fn pays(payment: &Payment, tokens: &Tokens) -> Result<TokenTransfer, TransactionError> {
-    let unknown = || reasons::transaction_asset_not_admitted(payment.asset);
+    let unknown = || reasons::token_not_in_policy(payment.asset);
     let token = contract(payment.asset, tokens).ok_or_else(unknown)?;
     let to = address::parse(payment.asset.network(), payment.to.as_str());
     Ok(TokenTransfer { token, to: to.map_err(bad)?, amount: payment.amount })

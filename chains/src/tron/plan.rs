@@ -136,8 +136,7 @@ fn pay(
         None
     } else {
         let contract = tokens.get(intent.asset).and_then(|token| token::contract(network, token));
-        let unknown =
-            || PlanError::Impossible(reasons::transaction_asset_not_admitted(intent.asset));
+        let unknown = || PlanError::Impossible(reasons::token_not_in_policy(intent.asset));
         Some(Call { contract: contract.ok_or_else(unknown)?, fee_limit: max_fees.contract })
     };
     let draft = Transaction {

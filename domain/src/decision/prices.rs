@@ -27,7 +27,7 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Resu
 pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let Some(source) = &governance.policy.prices else {
-        return ErrorCode::PriceInvalid.refuse(reasons::price_source_not_configured());
+        return ErrorCode::PriceInvalid.refuse(reasons::no_price_source());
     };
     if quoted.currency != source.currency {
         return ErrorCode::PriceInvalid.refuse(reasons::price_currency_mismatch(&source.currency));

@@ -141,7 +141,7 @@ pub(super) fn transfer_subject(
     let known_as = own_wallet.or(label).or_else(successor_address).ok_or_else(|| {
         Refusal::new(
             ErrorCode::DestinationAllowlist,
-            reasons::destination_has_no_allowlist_entry(&intent.destination),
+            reasons::destination_not_allowlisted(&intent.destination, intent.network),
         )
     })?;
     let listed_since = governance

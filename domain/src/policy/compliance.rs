@@ -122,7 +122,7 @@ impl ComplianceRules {
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let ListRules { need, max_age_s, names_at } = &self.lists;
         if let Some(list) = need.iter().find(|list| !list.is_id()) {
-            return invalid(reasons::required_list_name_invalid(list));
+            return invalid(reasons::sanctions_list_name_invalid(list));
         }
         duration_in("compliance.lists.max_age", *max_age_s, 3_600..=MAX_WAIT_S)?;
         if !(50..=100).contains(names_at) {

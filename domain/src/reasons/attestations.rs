@@ -38,9 +38,6 @@ crate::define_reasons! {
     attested_fact_changed() =
         "the log's record of this fact has changed",
         next "Propose the confirmation again";
-    price_source_not_configured() =
-        "the policy has no price source",
-        next "Add `prices` to the policy";
     price_currency_mismatch(currency: &Label) =
         "the policy requires prices in {currency}";
     price_signature_invalid() =

@@ -14,8 +14,6 @@ crate::define_reasons! {
     counterparty_key_or_host_taken() =
         "this TLS key or host already belongs to another counterparty VASP";
 
-    sanctions_list_name_invalid() =
-        "a sanctions list's name must be 1 to 40 of the characters a-z, 0-9, - and _";
     sanctions_update_too_large(max: usize) =
         "a sanctions list update can contain at most {max} changes";
     sanctions_update_inconsistent() =

@@ -99,7 +99,7 @@ crate::define_reasons! {
     rule_token_unknown(asset: Asset) =
         "it specifies an amount of {asset}, which the policy doesn't admit",
         next "Add the token to `tokens`";
-    required_list_name_invalid(list: &Label) =
+    sanctions_list_name_invalid(list: &Label) =
         "{list} is not a valid name for a sanctions list",
         next "Use 1 to 40 of the characters a-z, 0-9, - and _";
     name_match_threshold_invalid() =

@@ -14,8 +14,6 @@ crate::define_reasons! {
         "the signer is not a participant of the key";
     signer_not_change_participant() =
         "the signer is not a participant of the share change";
-    signer_peer_unknown(peer: SignerId) =
-        "signer {peer} is not in the governance configuration";
     signer_protocol_unsupported(protocol: &str) =
         "the signer doesn't support the threshold protocol {protocol}";
     signer_request_wrong_protocol(protocol: &str) =
@@ -30,8 +28,6 @@ crate::define_reasons! {
         "the cosigners' keys don't form a valid descriptor";
     signer_public_key_invalid() =
         "the public key is invalid";
-    signer_epoch_mismatch(requested: u32, current: u32) =
-        "the request is for epoch {requested}, but the key's shares are at epoch {current}";
     signer_epoch_already_proven(epoch: u32) =
         "the shares of epoch {epoch} already have a proof of possession";
     signer_reserve_signature_unneeded() =

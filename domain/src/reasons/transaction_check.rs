@@ -26,8 +26,6 @@ crate::define_reasons! {
         "the transaction's descriptor is not the wallet's";
     transaction_token_not_admitted() =
         "the transaction moves a token that the policy doesn't admit";
-    transaction_asset_not_admitted(asset: Asset) =
-        "the policy doesn't admit the token {asset}";
     transaction_item_owner_mismatch(owner: &Address, sender: &Address) =
         "the transaction moves an item owned by {owner}, not by the sender {sender}";
 

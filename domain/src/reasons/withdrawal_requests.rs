@@ -1,7 +1,7 @@
 //! Reasons for refusing a request for a withdrawal or a contract call, other than the policy's
 //! rules.
 
-use crate::{Network, AccountId, Address, Asset, TransferId, Reason, ClientId, WalletId};
+use crate::{Network, AccountId, Asset, TransferId, Reason, ClientId, WalletId};
 
 crate::define_reasons! {
     pending_transfer_limit_reached(client: ClientId, limit: usize) =
@@ -10,9 +10,6 @@ crate::define_reasons! {
     max_fee_zero() =
         "the max fee is zero, but every network charges a fee",
         next "Set a higher max fee";
-    destination_has_no_allowlist_entry(address: &Address) =
-        "the destination {address} is not on the allowlist",
-        next "Propose a policy change that adds it";
     wallet_on_other_network(wallet: WalletId, network: Network) =
         "wallet {wallet} is on {network}, which doesn't match the transfer's network or asset";
     invoice_required() =

@@ -66,7 +66,7 @@ impl Signer {
         let follower = self.follower();
         let governance = follower.audited()?.state().governance.in_force()?;
         let Some(enrolled) = governance.signers.get(&signer) else {
-            return refuse(ErrorCode::SignerState, reasons::signer_peer_unknown(signer));
+            return refuse(ErrorCode::SignerState, reasons::signer_not_enrolled(signer));
         };
         SealingPublic::from_bytes(enrolled.sealing_key.as_slice()).map_err(|error| {
             let reason = reasons::signer_peer_key_invalid(signer).with_diagnostic(error);

@@ -34,7 +34,7 @@ impl Signer {
         let refuse = |reason| Err(Refusal::new(ErrorCode::SignerKey, reason));
         let write_message = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
-                return refuse(reasons::signer_epoch_mismatch(epoch, active.epoch));
+                return refuse(reasons::key_epoch_not_current(active.epoch, epoch));
             }
             if matches!(active.proof, PossessionStatus::Given { epoch: proven } if proven == epoch)
             {

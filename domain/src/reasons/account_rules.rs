@@ -1,6 +1,6 @@
 //! Reasons for refusing to open or use an account, or to set a client's status or a label.
 
-use crate::{Timestamp, Asset, Address, ClientId, AccountId, policy::{Label}};
+use crate::{AccountId, Address, Asset, ClientId, Timestamp, policy::Label};
 
 crate::define_reasons! {
     token_account_id_mismatch(asset: Asset, expected_id: String) =

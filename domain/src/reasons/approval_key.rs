@@ -1,6 +1,6 @@
 //! Refusals about approval keys and the votes that they sign.
 
-use crate::{UserId};
+use crate::UserId;
 
 crate::define_reasons! {
     approval_key_not_ed25519(key: String) =

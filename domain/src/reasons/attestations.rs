@@ -1,6 +1,9 @@
 //! Reasons that concern observers' attestations, price quotes and proofs of reserves.
 
-use crate::{Timestamp, UserId, WalletId, DiscrepancyId, TransferId, attestation::AttestedFact, DepositId, policy::{Label}};
+use crate::{
+    DepositId, DiscrepancyId, Timestamp, TransferId, UserId, WalletId, attestation::AttestedFact,
+    policy::Label,
+};
 
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =

@@ -1,6 +1,6 @@
 //! Reasons for refusing a book transfer.
 
-use crate::{AccountId, Asset, Address, Reason, reason::AssetAmount};
+use crate::{AccountId, Address, Asset, Reason, reason::AssetAmount};
 
 crate::define_reasons! {
     book_transfer_account_refused(account: AccountId, cause: Reason) =

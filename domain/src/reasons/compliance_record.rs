@@ -1,6 +1,6 @@
 //! Refusals about screening results, sanctions lists, counterparty VASPs and personal data.
 
-use crate::{Timestamp};
+use crate::Timestamp;
 
 crate::define_reasons! {
     counterparty_lei_invalid() =

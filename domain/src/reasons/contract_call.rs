@@ -1,6 +1,6 @@
 //! Refusals about contract calls and their function templates.
 
-use crate::{Address, Asset, reason::AssetAmount, Network, Reason};
+use crate::{Address, Asset, Network, Reason, reason::AssetAmount};
 
 crate::define_reasons! {
     abi_fixed_bytes_invalid(value: String, length: u16) =

@@ -1,6 +1,6 @@
 //! Reasons for refusing to record, credit or hold a deposit or a surplus.
 
-use crate::{UserId, Network, DepositId, AccountId, wallet::OutPoint, Asset, Address, WalletId};
+use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, wallet::OutPoint};
 
 crate::define_reasons! {
     discrepancy_credit_requires_quorum() =

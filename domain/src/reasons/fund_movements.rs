@@ -1,6 +1,6 @@
 //! Reasons for refusing a sweep, gas top-up, rebalance, refill or other internal transfer.
 
-use crate::{AccountId, Address, Asset, WalletId, Network, Reason, reason::AssetAmount};
+use crate::{AccountId, Address, Asset, Network, Reason, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     internal_transfer_has_external_id() =

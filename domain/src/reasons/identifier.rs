@@ -1,6 +1,6 @@
 //! Refusals about IDs, external IDs and labels.
 
-use crate::{policy::Label, ProposalId, Timestamp, TransferId};
+use crate::{ProposalId, Timestamp, TransferId, policy::Label};
 
 crate::define_reasons! {
     id_too_old(date: Timestamp) =

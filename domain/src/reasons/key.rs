@@ -1,6 +1,6 @@
 //! Refusals about a key's backups, resharing, generation and proof of possession.
 
-use crate::{policy::Label, SignerId, Timestamp, WalletId};
+use crate::{SignerId, Timestamp, WalletId, policy::Label};
 
 crate::define_reasons! {
     backup_of_multisig_key() =

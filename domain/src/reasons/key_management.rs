@@ -1,6 +1,10 @@
 //! Reasons for refusing key ceremonies, backups, rotations, new wallets and signers' reports.
 
-use crate::{SignerId, UserId, Digest, Network, KeyId, reason::AssetAmount, Timestamp, Asset, Address, Reason, WalletId, policy::{TimeSpan, Label}};
+use crate::{
+    Address, Asset, Digest, KeyId, Network, Reason, SignerId, Timestamp, UserId, WalletId,
+    policy::{Label, TimeSpan},
+    reason::AssetAmount,
+};
 
 crate::define_reasons! {
     key_id_derivation_collision(key: KeyId) =

@@ -1,6 +1,6 @@
 //! Reasons that enforce the limits on the institution's own Lightning node.
 
-use crate::{AccountId, Address, WalletId, Network, reason::AssetAmount};
+use crate::{AccountId, Address, Network, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     lightning_node_not_configured(network: Network) =

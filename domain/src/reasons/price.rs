@@ -1,6 +1,6 @@
 //! Refusals about price quotes.
 
-use crate::{Timestamp};
+use crate::Timestamp;
 
 crate::define_reasons! {
     price_zero() =

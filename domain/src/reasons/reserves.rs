@@ -1,6 +1,6 @@
 //! Refusals about reconciliation and proofs of reserves.
 
-use crate::{Asset, reason::AssetAmount, DiscrepancyId, Network, WalletId};
+use crate::{Asset, DiscrepancyId, Network, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     discrepancy_not_open(discrepancy: DiscrepancyId) =

@@ -1,6 +1,10 @@
 //! Reasons why compliance screening blocks a transfer or deposit, or refuses a result.
 
-use crate::{DepositId, Timestamp, Reason, Address, screening::ScreeningCheck, TransferId, policy::{TimeSpan, Label}};
+use crate::{
+    Address, DepositId, Reason, Timestamp, TransferId,
+    policy::{Label, TimeSpan},
+    screening::ScreeningCheck,
+};
 
 crate::define_reasons! {
     screening_pending(checks: Vec<Reason>) =

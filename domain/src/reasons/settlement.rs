@@ -1,6 +1,6 @@
 //! Reasons for refusing to authorize an attempt, or to confirm, fail or cancel a transfer.
 
-use crate::{wallet::OutPoint, Timestamp, SignerId, Network, TransferId, KeyId};
+use crate::{KeyId, Network, SignerId, Timestamp, TransferId, wallet::OutPoint};
 
 crate::define_reasons! {
     attempt_signers_invalid(threshold: usize) =

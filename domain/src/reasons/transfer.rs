@@ -1,6 +1,6 @@
 //! Refusals about a transfer's intent, attempts, fees and cancellation.
 
-use crate::{reason::AssetAmount, Network, Reason, Timestamp, TransferId, Txid, WalletId};
+use crate::{Network, Reason, Timestamp, TransferId, Txid, WalletId, reason::AssetAmount};
 
 crate::define_reasons! {
     fee_budget_exceeded(max_cost: AssetAmount, remaining: AssetAmount, budget: AssetAmount) =

@@ -1,6 +1,6 @@
 //! Reasons why a signer or auditor rejects a log entry, or finds an attempt unauthorized.
 
-use crate::{Timestamp, ErrorCode, TransferId, Reason, WalletId};
+use crate::{ErrorCode, Reason, Timestamp, TransferId, WalletId};
 
 crate::define_reasons! {
     entry_time_went_backwards(time: Timestamp, previous: Timestamp) =

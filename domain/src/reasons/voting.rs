@@ -1,6 +1,6 @@
 //! Reasons for refusing to open, vote on, cancel or expire a proposal.
 
-use crate::{Timestamp, FreezeId, UserId, ProposalId, Reason};
+use crate::{FreezeId, ProposalId, Reason, Timestamp, UserId};
 
 crate::define_reasons! {
     proposal_not_found() =

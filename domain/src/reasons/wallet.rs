@@ -1,6 +1,6 @@
 //! Refusals about a wallet's funds, addresses, rotation and tier.
 
-use crate::{reason::AssetAmount, Network, wallet::OutPoint, WalletId};
+use crate::{Network, WalletId, reason::AssetAmount, wallet::OutPoint};
 
 crate::define_reasons! {
     reservation_not_found() =

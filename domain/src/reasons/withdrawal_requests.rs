@@ -1,7 +1,7 @@
 //! Reasons for refusing a request for a withdrawal or a contract call, other than the policy's
 //! rules.
 
-use crate::{Network, AccountId, Asset, TransferId, Reason, ClientId, WalletId};
+use crate::{AccountId, Asset, ClientId, Network, Reason, TransferId, WalletId};
 
 crate::define_reasons! {
     pending_transfer_limit_reached(client: ClientId, limit: usize) =

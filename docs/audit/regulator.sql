@@ -132,13 +132,13 @@ SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.addre
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
 FROM projections.deposits d LEFT JOIN projections.accounts a ON a.account = d.account CROSS JOIN log.moment m
 UNION ALL
-SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client, b.account, b.asset,
+SELECT CASE WHEN b.received > 0 THEN 'booked_in' ELSE 'booked_out' END, a.client, b.account, b.asset,
   CASE WHEN b.received > 0 THEN b.received ELSE b.paid END, NULL, p.state, NULL, NULL,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps Travel Rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked_in, booked_out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps Travel Rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';

@@ -181,7 +181,7 @@ fn unavailable(error: &WebauthnError) -> Failure {
 pub struct CopiedPasskeys(pub Arc<SignIn>);
 
 impl Job for CopiedPasskeys {
-    const NAME: &'static str = "copied-passkeys";
+    const NAME: &'static str = "copied_passkeys";
     type Item = UserId;
     type Scratch = ();
 

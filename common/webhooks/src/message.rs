@@ -43,7 +43,7 @@ pub struct NewMessage {
 pub struct Announcement {
     /// Letters, digits, `-` and `_`. A message with a known id isn't sent again.
     pub id: String,
-    /// Such as `reminder.proposal-expires`.
+    /// Such as `reminder.proposal_expires`.
     pub kind: String,
     pub at: Timestamp,
     pub transfer: Option<TransferId>,

@@ -122,7 +122,7 @@ fn reminder(number: u64, transfer: u128) -> NewMessage {
     let transfer = TransferId(Uuid::from_u128(transfer));
     Announcement {
         id: format!("n{number}"),
-        kind: "reminder.approval-waits".to_owned(),
+        kind: "reminder.approval_waits".to_owned(),
         at: Timestamp::from_micros(1_795_367_880_000_000),
         transfer: Some(transfer),
         ids: vec![("proposal".to_owned(), format!("p{number}"))],
@@ -176,7 +176,7 @@ async fn a_message_verifies_by_the_standard_and_contains_only_ids() {
     let changed = came.1.replace("p1", "p2");
     assert!(Verifier::new(OLD).unwrap().verify(changed.as_bytes(), &came.0).is_err());
     let body: serde_json::Value = serde_json::from_str(&came.1).unwrap();
-    assert_eq!(body["type"], "reminder.approval-waits");
+    assert_eq!(body["type"], "reminder.approval_waits");
     assert_eq!(body["timestamp"], "2026-11-22T17:18:00.000000Z");
     let transaction = Uuid::from_u128(7).to_string();
     let ids = serde_json::json!({ "proposal": "p1", "transaction": transaction });
@@ -348,8 +348,8 @@ async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
         let at = Timestamp::from_micros(1);
         webhooks.announce(&Announcement { id, kind, at, transfer: None, ids: Vec::new() })
     };
-    say("a", "reminder.approval-waits").unwrap();
-    say("a", "reminder.approval-waits").unwrap();
+    say("a", "reminder.approval_waits").unwrap();
+    say("a", "reminder.approval_waits").unwrap();
     say("b", "transfer.confirmed").unwrap();
     let worker = start(&webhooks);
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_a");

@@ -87,7 +87,7 @@ pub enum UserChange {
 }
 
 impl UserChange {
-    /// Returns the kebab-case name of this kind of change.
+    /// Returns the `snake_case` name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Enroll(_) => "enroll",

@@ -22,7 +22,7 @@ pub enum SignerChange {
 }
 
 impl SignerChange {
-    /// Returns the kebab-case name of this kind of change.
+    /// Returns the `snake_case` name of this kind of change.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Enroll(_) => "enroll_signer",

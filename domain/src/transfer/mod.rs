@@ -89,7 +89,7 @@ pub enum ClosedTransfer {
 }
 
 impl Transfer {
-    /// Returns the state's kebab-case name. Both kinds of failure are `failed`, and a finalized
+    /// Returns the state's `snake_case` name. Both kinds of failure are `failed`, and a finalized
     /// transfer is still `confirmed`.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -16,7 +16,7 @@
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let payload = br#"["open_account","account-opened"]"#.to_vec();
+//! let payload = br#"["open_account","account.opened"]"#.to_vec();
 //! let entry = Entry {
 //!     position: Position::FIRST,
 //!     time: "2026-11-22T12:00:00.000000Z".parse()?,

@@ -351,7 +351,7 @@ fn must_be_kept(
 }
 
 impl Job for PersonalDataJob {
-    const NAME: &'static str = "personal-data";
+    const NAME: &'static str = "personal_data";
     /// A token or Vault may have hundreds of old keys.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Task;

@@ -208,9 +208,9 @@ pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
     Box::new(move |reminder| {
         let (kind, transfer, ids) = match reminder.pending {
             Pending::Proposal(id) => {
-                ("reminder.proposal-expires", None, vec![("proposal".to_owned(), id.to_string())])
+                ("reminder.proposal_expires", None, vec![("proposal".to_owned(), id.to_string())])
             }
-            Pending::TimeLock(id) => ("reminder.time-lock-ends", Some(id), Vec::new()),
+            Pending::TimeLock(id) => ("reminder.time_lock_ends", Some(id), Vec::new()),
         };
         let kind = format!("{kind}.{}", reminder.milestone.name());
         let announcement = Announcement { id: reminder.id(), kind, at: reminder.at, transfer, ids };

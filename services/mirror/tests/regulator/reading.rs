@@ -129,7 +129,7 @@ fn a_book_transfer_changes_positions_and_is_among_the_movements() {
     let owed = "SELECT amount FROM positions WHERE asset = 'litecoin-regtest/ltc'";
     assert_eq!(mirror.asks(owed, &[]), ["300", "699700", "amount"]);
     let booked = "SELECT kind, amount, approvals_given FROM movements WHERE kind LIKE 'booked%'";
-    assert_eq!(mirror.asks(booked, &[])[..2], ["booked-in,300,2", "booked-out,300,2"]);
+    assert_eq!(mirror.asks(booked, &[])[..2], ["booked_in,300,2", "booked_out,300,2"]);
 }
 
 #[test]

@@ -172,7 +172,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alert() {
     for _ in 0..1000 {
         let alerts = server.get(&kim, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();
-        if let Some(alert) = alerts.find(|alert| alert["job"] == "copied-passkeys") {
+        if let Some(alert) = alerts.find(|alert| alert["job"] == "copied_passkeys") {
             assert_eq!(alert["role"], "administrator");
             assert_eq!(alert["subject"], user("ada").to_string());
             server.stop().await;

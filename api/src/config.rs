@@ -47,7 +47,7 @@ pub struct Config {
     #[serde(default)]
     pub transparency: Transparency,
     #[serde(default)]
-    pub authorization: crate::authorization::Settings,
+    pub authorization: crate::authorization::AuthorizationConfig,
     #[serde(default)]
     pub sign_in: SignInConfig,
     #[serde(default)]

@@ -11,7 +11,7 @@ use strongroom_service::state::{ServerState, StateError};
 const KEY: &str = "contacts";
 
 /// The users who have a name.
-pub type Names = BTreeMap<UserId, Label>;
+pub type UserNames = BTreeMap<UserId, Label>;
 
 /// The users who have a name or an e-mail address.
 pub type Contacts = BTreeMap<UserId, Contact>;
@@ -56,7 +56,7 @@ impl fmt::Display for EmailAddress {
 }
 
 /// Erases all names and addresses, and stores these names.
-pub async fn replace(state: &ServerState, names: &Names) -> Result<(), StateError> {
+pub async fn replace(state: &ServerState, names: &UserNames) -> Result<(), StateError> {
     let mut contacts = Contacts::new();
     for (user, name) in names {
         contacts.insert(*user, Contact { name: Some(name.clone()), email: None });
@@ -84,7 +84,7 @@ pub async fn contacts(state: &ServerState) -> Result<Contacts, StateError> {
 }
 
 /// Reads only the names, which more users may see than the addresses.
-pub async fn read(state: &ServerState) -> Result<Names, StateError> {
+pub async fn read(state: &ServerState) -> Result<UserNames, StateError> {
     let contacts = contacts(state).await?.into_iter();
     Ok(contacts.filter_map(|(user, contact)| Some((user, contact.name?))).collect())
 }

@@ -33,14 +33,14 @@ pub struct Screenings(pub Bus);
 /// An item of the job. A transfer or deposit is displayed as its bare id, because the API looks up by the id what it
 /// waits for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Checked {
+pub enum ScreeningItem {
     Transfer(TransferId),
     Deposit(DepositId),
     Lists,
     Reviews,
 }
 
-impl fmt::Display for Checked {
+impl fmt::Display for ScreeningItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Transfer(id) => id.fmt(f),
@@ -53,28 +53,32 @@ impl fmt::Display for Checked {
 
 impl Job for Screenings {
     const NAME: &'static str = "screenings";
-    type Item = Checked;
+    type Item = ScreeningItem;
     type Scratch = ();
 
-    fn items(&self) -> Vec<Checked> {
+    fn items(&self) -> Vec<ScreeningItem> {
         self.0.read(|state| {
             let transfers = state.open_transfers.iter().copied();
-            let transfers = transfers.filter(|id| is_unsigned(state, *id)).map(Checked::Transfer);
-            let deposits = state.checked_deposits.iter().copied().map(Checked::Deposit);
-            transfers.chain(deposits).chain([Checked::Lists, Checked::Reviews]).collect()
+            let transfers =
+                transfers.filter(|id| is_unsigned(state, *id)).map(ScreeningItem::Transfer);
+            let deposits = state.checked_deposits.iter().copied().map(ScreeningItem::Deposit);
+            transfers
+                .chain(deposits)
+                .chain([ScreeningItem::Lists, ScreeningItem::Reviews])
+                .collect()
         })
     }
 
-    fn woken_by(&self, wakeup: Wakeup) -> Vec<Checked> {
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<ScreeningItem> {
         match wakeup {
-            Wakeup::Entry(Stream::Transfer(id)) => vec![Checked::Transfer(id)],
-            Wakeup::Entry(Stream::Deposit(id)) => vec![Checked::Deposit(id)],
+            Wakeup::Entry(Stream::Transfer(id)) => vec![ScreeningItem::Transfer(id)],
+            Wakeup::Entry(Stream::Deposit(id)) => vec![ScreeningItem::Deposit(id)],
             Wakeup::Entry(Stream::Screening(id)) => {
                 let about =
                     |state: &State| state.screenings.get(&id).and_then(Screening::about).cloned();
                 match self.0.read(about) {
-                    Some(ScreeningSubject::Transfer(id)) => vec![Checked::Transfer(id)],
-                    Some(ScreeningSubject::Deposit(id)) => vec![Checked::Deposit(id)],
+                    Some(ScreeningSubject::Transfer(id)) => vec![ScreeningItem::Transfer(id)],
+                    Some(ScreeningSubject::Deposit(id)) => vec![ScreeningItem::Deposit(id)],
                     Some(ScreeningSubject::Address { .. }) => self.items(),
                     None => Vec::new(),
                 }
@@ -82,7 +86,7 @@ impl Job for Screenings {
             Wakeup::Entry(Stream::Reconciliation) => self.0.read(|state| {
                 let deposit = |fact| {
                     let AttestedFact::Deposit(id) = fact else { return None };
-                    Some(Checked::Deposit(id))
+                    Some(ScreeningItem::Deposit(id))
                 };
                 state.reconciliation.attestations.facts().filter_map(deposit).collect()
             }),
@@ -92,12 +96,12 @@ impl Job for Screenings {
         }
     }
 
-    async fn step(&self, item: &Checked, (): &mut ()) -> Result<Next, StepError> {
+    async fn step(&self, item: &ScreeningItem, (): &mut ()) -> Result<Next, StepError> {
         match item {
-            Checked::Transfer(id) => self.transfer(*id).await,
-            Checked::Deposit(id) => self.deposit(*id).await,
-            Checked::Lists => Ok(self.lists()),
-            Checked::Reviews => Ok(self.reviews()),
+            ScreeningItem::Transfer(id) => self.transfer(*id).await,
+            ScreeningItem::Deposit(id) => self.deposit(*id).await,
+            ScreeningItem::Lists => Ok(self.lists()),
+            ScreeningItem::Reviews => Ok(self.reviews()),
         }
     }
 }

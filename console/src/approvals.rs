@@ -6,7 +6,7 @@ use askama::Template;
 use sha2::{Digest as _, Sha256};
 use strongroom_api::{
     failure::Failure,
-    names::Names,
+    names::UserNames,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -127,7 +127,7 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
 const MAX_NAMES: usize = 4;
 
 /// The names of those who can still vote. `None` if one of them has no name, or if there are many.
-pub(super) fn missing_approvers(names: &Names, proposal: &Row) -> Option<String> {
+pub(super) fn missing_approvers(names: &UserNames, proposal: &Row) -> Option<String> {
     let votes = proposal.rows("votes");
     let has_voted = |id: &str| votes.iter().any(|vote| vote.text("approver") == id);
     let group = proposal.texts("group").into_iter();
@@ -418,7 +418,8 @@ mod tests {
 
     #[test]
     fn a_proposal_names_whom_it_waits_for_if_all_of_them_have_names() {
-        let mut names: Names = serde_json::from_value(json!({ USERS[1]: "Jonas Brandt" })).unwrap();
+        let mut names: UserNames =
+            serde_json::from_value(json!({ USERS[1]: "Jonas Brandt" })).unwrap();
         let open = proposal("transfer", "open");
         assert_eq!(missing_approvers(&names, &open), None);
         let priya = Label::try_from("Priya Nair".to_owned()).unwrap();

@@ -15,7 +15,7 @@ use strongroom_api::{
     application::{Application, ReasonPresenter},
     caller::Caller,
     failure::Failure,
-    names::Names,
+    names::UserNames,
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{
@@ -51,7 +51,7 @@ pub(super) struct PageContext {
     pub(super) proposals: Vec<Row>,
     pub(super) uri: Uri,
     /// Empty if the user may not read who has which rights.
-    pub(super) names: Names,
+    pub(super) names: UserNames,
     /// Renders the reasons that don't come from a row.
     pub(super) presenter: ReasonPresenter,
     /// The clients and wallets that an officer can freeze by name. Empty for other users.

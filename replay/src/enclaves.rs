@@ -4,7 +4,7 @@
 use crate::{
     chain_verifier::Expected,
     finding::Finding,
-    source::Source,
+    source::LogSource,
     verifier::{CheckedEntry, walk},
 };
 use dcap_qvl::{QuoteCollateralV3, verify::QuoteVerifier};
@@ -133,7 +133,7 @@ impl Collateral {
 /// nothing in the log depends on one.
 pub fn enclaves(
     collateral: &Collateral,
-    source: Source,
+    source: LogSource,
     expected: Expected,
 ) -> Result<Vec<EnclaveCheck>, Finding> {
     let mut checks = Vec::new();

@@ -4,7 +4,7 @@
 use crate::{
     finding::Finding,
     prepared::{Depth, Prepared, Raw},
-    source::{PAGE_ENTRIES, Source},
+    source::{LogSource, PAGE_ENTRIES},
 };
 use indicatif::ProgressBar;
 use std::collections::VecDeque;
@@ -28,7 +28,7 @@ struct Batch {
 /// Entries that are ready to be checked.
 pub(crate) enum Feed<'a> {
     /// Reads one entry at a time on the caller's thread, and none ahead.
-    Direct(&'a mut Source),
+    Direct(&'a mut LogSource),
     /// Reads ahead on other threads.
     Threads(Box<Threads>),
 }
@@ -41,7 +41,7 @@ pub(crate) struct Threads {
     batch: Batch,
     /// The entries of `batch` that were checked.
     checked_pairs: Vec<RawEntry>,
-    source: Option<Source>,
+    source: Option<LogSource>,
     progress: ProgressBar,
 }
 
@@ -50,11 +50,11 @@ struct Worker {
     /// Takes back the memory of checked entries.
     checked_pairs: Sender<Vec<RawEntry>>,
     /// The worker that reads last returns the source.
-    thread: JoinHandle<Option<Source>>,
+    thread: JoinHandle<Option<LogSource>>,
 }
 
 impl Feed<'_> {
-    pub(crate) fn threads(source: Source, depth: Depth) -> Self {
+    pub(crate) fn threads(source: LogSource, depth: Depth) -> Self {
         let progress = source.progress.clone();
         let count = std::thread::available_parallelism().map_or(2, usize::from);
         let (mut senders, turns): (Vec<_>, Vec<_>) = (0..count).map(|_| channel()).unzip();
@@ -94,7 +94,7 @@ impl Feed<'_> {
     }
 
     /// Returns the source. Call it only at the end, because it ends the other threads.
-    pub(crate) fn source(&mut self) -> Result<&mut Source, Finding> {
+    pub(crate) fn source(&mut self) -> Result<&mut LogSource, Finding> {
         match self {
             Self::Direct(source) => Ok(source),
             Self::Threads(threads) => threads.source(),
@@ -131,7 +131,7 @@ impl Threads {
     }
 
     /// Ends the workers, and gets the source back.
-    fn source(&mut self) -> Result<&mut Source, Finding> {
+    fn source(&mut self) -> Result<&mut LogSource, Finding> {
         // All receivers are dropped first, because a worker that still has one would wait for it.
         let threads: Vec<_> = self.workers.drain(..).map(|worker| worker.thread).collect();
         if let Some(source) = threads.into_iter().find_map(|thread| thread.join().ok().flatten()) {
@@ -144,7 +144,7 @@ impl Threads {
 impl Worker {
     /// Starts a thread that reads a batch whenever it gets the source from `turns`. If one worker ends, so does the next
     /// one, because its channel is closed.
-    fn start(turns: Receiver<Source>, next_worker: Sender<Source>, depth: Depth) -> Self {
+    fn start(turns: Receiver<LogSource>, next_worker: Sender<LogSource>, depth: Depth) -> Self {
         let (out, batches) = sync_channel(MAX_QUEUED_BATCHES);
         let (checked_pairs, to_free) = channel();
         let thread = std::thread::spawn(move || {
@@ -171,7 +171,7 @@ impl Worker {
 }
 
 /// Reads a batch. If nothing follows, also returns why: the source has ended, or there was an error.
-fn read_batch(source: &mut Source) -> (Vec<Raw>, Option<Result<(), Finding>>) {
+fn read_batch(source: &mut LogSource) -> (Vec<Raw>, Option<Result<(), Finding>>) {
     let mut batch = Vec::with_capacity(PAGE_ENTRIES);
     let mut bytes = 0_usize;
     while bytes < BATCH_BYTES && batch.len() < PAGE_ENTRIES {

@@ -5,18 +5,18 @@
 //!
 //! ```
 //! use std::io::Cursor;
-//! use strongroom_replay::{Expected, Fault, Source, verify_all};
+//! use strongroom_replay::{Expected, Fault, LogSource, verify_all};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let log = std::fs::read_to_string("../signer/tests/life/log.jsonl")?;
 //! # let export: String = log.split_inclusive('\n').take(2).collect();
-//! // `export` is a log with one entry. `Source::open` reads files and databases.
-//! let source = Source::reader(Box::new(Cursor::new(export.clone())));
+//! // `export` is a log with one entry. `LogSource::open` reads files and databases.
+//! let source = LogSource::reader(Box::new(Cursor::new(export.clone())));
 //! let verdict = verify_all(source, Expected::default())?;
 //! assert_eq!(verdict.whole.entries, 1);
 //!
 //! let changed = export.replace("\"test-house\"", "\"other\"");
-//! let source = Source::reader(Box::new(Cursor::new(changed)));
+//! let source = LogSource::reader(Box::new(Cursor::new(changed)));
 //! let finding = verify_all(source, Expected::default()).unwrap_err();
 //! assert_eq!(finding.fault, Fault::Altered);
 //! # Ok(())
@@ -25,7 +25,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Source`]: reads a log from a database or an export
+//! - [`LogSource`]: reads a log from a database or an export
 //! - [`verify_all`]: verifies all of it
 //! - [`Verifier`]: checks one entry after another
 //! - [`Finding`]: what is wrong with a log
@@ -63,7 +63,7 @@ pub use reserves::{
     AuditorData, Balances, ClientProof, EpochProof, ReconcilingItem, WalletGap, read_balances,
     read_client_file, read_hidden, reserves,
 };
-pub use source::Source;
+pub use source::LogSource;
 pub use verifier::{CheckedEntry, Verdict, Verifier, chain, verify, verify_all, walk};
 pub use witness::{
     Witness, WitnessKind, WitnessResponse, create_witness_key, last_seen, read_witness_key, serve,

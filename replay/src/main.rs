@@ -6,7 +6,7 @@ mod output;
 mod pins;
 
 use clap::{Parser, Subcommand};
-use output::Output;
+use output::CommandOutput;
 use pins::PinnedLog;
 use std::process::ExitCode;
 
@@ -68,7 +68,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let Cli { command, json } = Cli::parse();
-    let output = Output { json };
+    let output = CommandOutput { json };
     let exit_code = match &command {
         Command::Verify(log) => command::verify::verify(log, &output),
         Command::Chain(log) => command::verify::verify_chain(log, &output),

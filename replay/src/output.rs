@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use strongroom_domain::{Asset, Tokens};
 use strongroom_replay::{Fault, Finding, Totals};
 
-pub(crate) struct Output {
+pub(crate) struct CommandOutput {
     /// Print one JSON object instead of text.
     pub(crate) json: bool,
 }
@@ -30,7 +30,7 @@ pub(crate) fn print_indented(value: &impl Serialize) {
     text.lines().for_each(|line| print_line(&format!("  {line}")));
 }
 
-impl Output {
+impl CommandOutput {
     /// Prints `result` as a JSON object, whose `verdict` is `ok` unless it has another one. For humans it calls
     /// `print_text` instead.
     pub(crate) fn print(&self, result: &impl Serialize, print_text: impl FnOnce()) {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{Digest, Head};
 use strongroom_replay::{
-    CheckedEntry, Expected, Fault, Finding, OriginError, Source, Verifier, Witnessed,
+    CheckedEntry, Expected, Fault, Finding, LogSource, OriginError, Verifier, Witnessed,
     read_checkpoint, read_policy, walk,
 };
 
@@ -20,13 +20,13 @@ pub(crate) struct LogArguments {
 }
 
 impl LogArguments {
-    pub(crate) fn open(&self) -> Result<Source, Finding> {
+    pub(crate) fn open(&self) -> Result<LogSource, Finding> {
         open(&self.source, self.password_file.clone())
     }
 }
 
-pub(crate) fn open(place: &str, password_file: Option<PathBuf>) -> Result<Source, Finding> {
-    Source::open(place, password_file).map(Source::with_progress)
+pub(crate) fn open(place: &str, password_file: Option<PathBuf>) -> Result<LogSource, Finding> {
+    LogSource::open(place, password_file).map(LogSource::with_progress)
 }
 
 // The arguments of each command that verifies a log.

@@ -8,7 +8,7 @@
 use crate::{
     chain_verifier::Expected,
     finding::{Fault, Finding},
-    source::Source,
+    source::LogSource,
     verifier::walk,
     witnessed::{Proven, read_text},
 };
@@ -243,7 +243,7 @@ fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, Finding> {
 
 /// Verifies a log up to the entry that sealed an epoch, and derives the whole epoch again.
 pub fn reserves(
-    source: Source,
+    source: LogSource,
     expected: Expected,
     number: u32,
     auditor_data: &AuditorData,

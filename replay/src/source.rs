@@ -35,7 +35,7 @@ struct StoredLog {
     last_position: i64,
 }
 
-pub struct Source {
+pub struct LogSource {
     kind: SourceKind,
     /// The number of entries that were read. The bar disappears when it is dropped.
     pub(crate) progress: ProgressBar,
@@ -49,7 +49,7 @@ enum SourceKind {
     Segments(Box<Segments>),
 }
 
-impl Source {
+impl LogSource {
     /// Opens `place`: `-` for standard input, a directory with a manifest, an export, the server's
     /// SQLite file, or the URL of a database (see [`LogLocation`]). The URL can't contain the
     /// password.

@@ -8,7 +8,7 @@ use crate::{
     finding::{Fault, Finding},
     nonces::Nonces,
     prepared::{Depth, Prepared, Raw},
-    source::Source,
+    source::LogSource,
     stored_event::command_name,
     transactions::{self, EventSignatures},
     walk::{check_entry, check_length, check_rest, take_next},
@@ -181,20 +181,20 @@ impl CheckedEntry<'_> {
 }
 
 /// Verifies the rest of a log on this thread, and reads nothing ahead.
-pub fn verify(source: &mut Source, verifier: &mut Verifier) -> Result<Verdict, Finding> {
+pub fn verify(source: &mut LogSource, verifier: &mut Verifier) -> Result<Verdict, Finding> {
     check_rest(&mut Feed::Direct(source), verifier)?;
     verifier.finish()
 }
 
 /// Verifies a whole source. Other threads read and hash.
-pub fn verify_all(source: Source, expected: Expected) -> Result<Verdict, Finding> {
+pub fn verify_all(source: LogSource, expected: Expected) -> Result<Verdict, Finding> {
     let mut verifier = Verifier::new(expected);
     check_rest(&mut Feed::threads(source, Depth::Rules), &mut verifier)?;
     verifier.finish()
 }
 
 /// Verifies only chain and tree.
-pub fn chain(source: Source, expected: Expected) -> Result<LogSummary, Finding> {
+pub fn chain(source: LogSource, expected: Expected) -> Result<LogSummary, Finding> {
     let mut chain = ChainVerifier::new(expected);
     check_rest(&mut Feed::threads(source, Depth::Chain), &mut chain)?;
     chain.finish()
@@ -204,7 +204,7 @@ pub fn chain(source: Source, expected: Expected) -> Result<LogSummary, Finding> 
 /// for every valid entry. For the rest only chain and tree are checked, so that a pinned head or
 /// checkpoint there counts too.
 pub fn walk(
-    source: Source,
+    source: LogSource,
     expected: Expected,
     mut until: impl FnMut(&RecordedEntry) -> bool,
     mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,

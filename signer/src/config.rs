@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::Failure;
+use crate::BoxError;
 use serde::Deserialize;
 use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, Sealing, VaultConfig};
 
@@ -31,14 +31,14 @@ pub struct Config {
 impl Config {
     /// Reads and validates the file. Relative paths in it are resolved against the working
     /// directory.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
+    pub fn read(path: &Path) -> Result<Self, BoxError> {
         let name = path.display();
         let text =
             std::fs::read_to_string(path).map_err(|error| format!("can't read {name}: {error}"))?;
         Ok(Self::parse(&text).map_err(|error| format!("{name}: {error}"))?)
     }
 
-    fn parse(text: &str) -> Result<Self, Failure> {
+    fn parse(text: &str) -> Result<Self, BoxError> {
         let config: Self = toml::from_str(text)?;
         match config.sealing {
             Sealing::Hsm(_) if config.hsm.is_none() => {

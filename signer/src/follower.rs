@@ -32,7 +32,7 @@ use thiserror::Error;
 pub use crate::pinned::TrustAnchor;
 
 use crate::{
-    Failure,
+    BoxError,
     arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
@@ -504,7 +504,7 @@ pub fn read_copy(
     directory: &Path,
     pinned: &TrustAnchor,
     mut on_entry: impl FnMut(&RecordedEntry),
-) -> Result<VerifiedState, Failure> {
+) -> Result<VerifiedState, BoxError> {
     let path = directory.join("log.jsonl");
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;

@@ -81,4 +81,4 @@ pub mod transport;
 pub mod witness_progress;
 
 /// An error that is only displayed to the user, so callers never need to match on it.
-pub type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -20,7 +20,7 @@ use strongroom_domain::{Digest, UserId, governance::LogRolledBack};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
-    Failure,
+    BoxError,
     airgap::seed::SeedSource,
     handlers::{Signer, SignerParts},
     rollback,
@@ -147,7 +147,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn init(arguments: &Init) -> Result<(), Failure> {
+fn init(arguments: &Init) -> Result<(), BoxError> {
     let source = match (arguments.restore, arguments.dice) {
         (true, _) => SeedSource::Steel,
         (false, true) => SeedSource::Dice,
@@ -165,7 +165,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     Ok(())
 }
 
-fn pinned_genesis(data: &Path) -> Result<Digest, Failure> {
+fn pinned_genesis(data: &Path) -> Result<Digest, BoxError> {
     let path = data.join(GENESIS_FILE);
     let text = std::fs::read_to_string(&path).map_err(|error| {
         format!("{}: {error}: run `strongroom-signer pin` first", path.display())
@@ -173,7 +173,7 @@ fn pinned_genesis(data: &Path) -> Result<Digest, Failure> {
     Ok(text.trim_end().parse()?)
 }
 
-fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
+fn roll_back(arguments: &Rollback) -> Result<(), BoxError> {
     let path = &arguments.certificate;
     let bytes = console::read_file(path)?;
     let certificate: LogRolledBack = serde_json::from_slice(&bytes)
@@ -189,7 +189,7 @@ fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
     Ok(())
 }
 
-fn status(directory: &SignerDirectory) -> Result<(), Failure> {
+fn status(directory: &SignerDirectory) -> Result<(), BoxError> {
     let data = directory.enter_as_owner()?;
     let signing_history = SigningHistory::open(&data.join("journal"))?;
     let acknowledged = signing_history.acknowledged();
@@ -204,7 +204,7 @@ fn status(directory: &SignerDirectory) -> Result<(), Failure> {
 }
 
 /// Runs the signer until SIGTERM, SIGINT or a failed write to disk.
-fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
+fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
     outlive_terminal()?;
     match hardening() {
         Some(protections) if protections.is_complete() => tracing::info!("{protections}"),

@@ -9,7 +9,7 @@ use std::{io, path::Path};
 use strongroom_secrets::Sealer;
 
 use crate::{
-    Failure,
+    BoxError,
     follower::{Follower, ReplayedState, TrustAnchor},
 };
 
@@ -35,7 +35,7 @@ pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<R
 }
 
 /// Writes a snapshot of the follower's state. Fails if the follower has halted.
-pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), Failure> {
+pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), BoxError> {
     let replayed = follower.replayed()?;
     let context = context(follower.pinned());
     sealer.write_snapshot(&directory.join(FILE), &context, |out| {

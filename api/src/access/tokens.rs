@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts, TokenText};
 use strongroom_domain::{ClientId, Digest, Timestamp, UserId, governance::Role};
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
-use strongroom_store::Change;
+use strongroom_store::KeyValueChange;
 use subtle::ConstantTimeEq as _;
 
 const PREFIX: &str = "token/";
@@ -130,7 +130,7 @@ impl ApiTokens {
         &self,
         user: UserId,
         now: Timestamp,
-    ) -> Result<Vec<Change>, StateError> {
+    ) -> Result<Vec<KeyValueChange>, StateError> {
         let tokens = self.0.list::<StoredToken>(PREFIX).await?;
         let own = tokens.into_iter().filter(|loaded| loaded.value.record.grant.user == user);
         own.filter_map(|loaded| self.revoked(&loaded, now).transpose()).collect()
@@ -141,7 +141,7 @@ impl ApiTokens {
         &self,
         loaded: &LoadedValue<StoredToken>,
         now: Timestamp,
-    ) -> Result<Option<Change>, StateError> {
+    ) -> Result<Option<KeyValueChange>, StateError> {
         let StoredToken { hash, record } = &loaded.value;
         if record.revoked_at.is_some() {
             return Ok(None);

@@ -25,7 +25,7 @@ use crate::{
     access::Users,
     authorization::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
-    names::{self, Names},
+    names::{self, UserNames},
     reasons,
 };
 
@@ -400,10 +400,10 @@ impl Application {
     }
 
     /// What users are called. Without the names, pages still show ids.
-    pub async fn names(&self) -> Names {
+    pub async fn names(&self) -> UserNames {
         names::read(&self.0.parts.state).await.unwrap_or_else(|error| {
             tracing::error!(%error, "can't read the names of users");
-            Names::new()
+            UserNames::new()
         })
     }
 

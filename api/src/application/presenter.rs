@@ -15,7 +15,7 @@ use strongroom_domain::{
 use strongroom_projections::{Column, Kind, Projection, Row};
 
 use super::{Application, Caller, views};
-use crate::names::Names;
+use crate::names::UserNames;
 
 /// Renders reasons for one caller. An entity whose label the caller may not read appears as its ID.
 ///
@@ -24,7 +24,7 @@ pub struct ReasonPresenter {
     application: Application,
     caller: Caller,
     tokens: Tokens,
-    user_names: Names,
+    user_names: UserNames,
 }
 
 impl Application {
@@ -41,7 +41,7 @@ impl Application {
         needs_names: bool,
     ) -> ReasonPresenter {
         let has_names = needs_names && self.authorization().permits(caller, "read_users");
-        let user_names = if has_names { self.names().await } else { Names::new() };
+        let user_names = if has_names { self.names().await } else { UserNames::new() };
         let tokens = self.bus().read(State::tokens);
         ReasonPresenter { application: self.clone(), caller: caller.clone(), tokens, user_names }
     }
@@ -59,7 +59,7 @@ impl ReasonPresenter {
     }
 
     /// Returns the users' names, or none if the caller may not read them.
-    pub const fn user_names(&self) -> &Names {
+    pub const fn user_names(&self) -> &UserNames {
         &self.user_names
     }
 

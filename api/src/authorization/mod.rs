@@ -63,7 +63,7 @@ const READ_ENTRIES: &str = "read_entry_bundle";
 /// The section `[authorization]` of `strongroom.toml`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Settings {
+pub struct AuthorizationConfig {
     /// Whether API tokens may use operations for which a user in a browser must step up. Default:
     /// yes, because scripts can't step up.
     pub tokens_skip_step_up: bool,
@@ -72,7 +72,7 @@ pub struct Settings {
     pub public_entries: bool,
 }
 
-impl Default for Settings {
+impl Default for AuthorizationConfig {
     fn default() -> Self {
         Self { tokens_skip_step_up: true, public_entries: false }
     }
@@ -184,13 +184,13 @@ impl Permission {
 
 /// The permissions of all operations, by their names.
 pub struct Authorization {
-    settings: Settings,
+    settings: AuthorizationConfig,
     permissions: BTreeMap<&'static str, Permission>,
 }
 
 impl Authorization {
     pub fn new(
-        settings: Settings,
+        settings: AuthorizationConfig,
         permissions: impl IntoIterator<Item = (&'static str, Permission)>,
     ) -> Self {
         let mut permissions: BTreeMap<_, _> = permissions.into_iter().collect();

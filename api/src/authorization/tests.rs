@@ -9,7 +9,7 @@ use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
 use uuid::Uuid;
 
-use super::{Authorization, Permission, Settings};
+use super::{Authorization, AuthorizationConfig, Permission};
 use crate::{
     caller::{Caller, Credential, STEP_UP_S},
     failure::Failure,
@@ -24,10 +24,10 @@ const END: &str = "<!-- End of the table -->\n";
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 
 fn by_default() -> Authorization {
-    with_settings(Settings::default())
+    with_settings(AuthorizationConfig::default())
 }
 
-fn with_settings(settings: Settings) -> Authorization {
+fn with_settings(settings: AuthorizationConfig) -> Authorization {
     Authorization::new(settings, permissions())
 }
 
@@ -186,7 +186,8 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
 #[test]
 fn an_operation_that_names_no_role_is_refused() {
     let for_no_role = Permission::changing(&[]);
-    let authorization = Authorization::new(Settings::default(), [("forgotten", for_no_role)]);
+    let authorization =
+        Authorization::new(AuthorizationConfig::default(), [("forgotten", for_no_role)]);
     for role in Role::ALL {
         let holder = caller(token(), [role]);
         assert!(!authorization.permits(&holder, "forgotten"), "{role:?}");
@@ -222,8 +223,10 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
     // Stepping up would not help, so the caller isn't asked to.
     let refused = authorization.require(&not_stepped_up, "cast_vote");
     assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
-    let restricted_tokens =
-        with_settings(Settings { tokens_skip_step_up: false, ..Settings::default() });
+    let restricted_tokens = with_settings(AuthorizationConfig {
+        tokens_skip_step_up: false,
+        ..AuthorizationConfig::default()
+    });
     let by_token = caller(token(), [Role::Initiator]);
     assert!(!restricted_tokens.permits(&by_token, "request_transfer"));
     assert!(restricted_tokens.permits(&by_token, "read_accounts"));

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use strongroom_credentials::Invitation;
 use strongroom_domain::{Digest, Timestamp, UserId};
 use strongroom_service::state::StateError;
-use strongroom_store::Change;
+use strongroom_store::KeyValueChange;
 use webauthn_rs::prelude::RegisterPublicKeyCredential;
 
 use super::{
@@ -128,7 +128,7 @@ impl SignIn {
     }
 
     /// The change that gives the user this name. Fails if another user has it.
-    async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<Change>, Failure> {
+    async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<KeyValueChange>, Failure> {
         let key = self.name_key(name)?;
         match self.users.0.get::<UserId>(&key).await? {
             Some(owner) if owner.value == user => Ok(vec![owner.keep()]),
@@ -140,7 +140,7 @@ impl SignIn {
         }
     }
 
-    async fn free_name(&self, name: &str) -> Result<Option<Change>, Failure> {
+    async fn free_name(&self, name: &str) -> Result<Option<KeyValueChange>, Failure> {
         let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map(|owner| owner.delete()))
     }

@@ -35,7 +35,7 @@ use strongroom_domain::{
     reasons,
     wallet::{ConflictKey, OutPoint, Tier, Utxo},
 };
-use transaction::{Output, Transaction};
+use transaction::{CardanoOutput, Transaction};
 
 /// The [`ChainFamily`] for Cardano and its testnets.
 #[derive(Clone, Copy, Debug)]
@@ -163,7 +163,7 @@ impl ChainFamily for Cardano {
         let own = address::parse(network, own.as_str()).map_err(bad)?;
         let txid: Txid = hex::encode(transaction.id()?).into();
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
-        let utxo = |(vout, output): (u32, &Output)| {
+        let utxo = |(vout, output): (u32, &CardanoOutput)| {
             let outpoint = OutPoint { txid: txid.clone(), vout };
             let amount = Amount::new(output.lovelace.into());
             let tokens = output::tokens(context, output)?;

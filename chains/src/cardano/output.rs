@@ -3,7 +3,7 @@
 //! Transactions hold addresses as raw bytes and identify tokens by minting policy and name, whereas
 //! the log uses [`Address`] and the assets listed in the institution's policy.
 
-use super::{Chain, address, token::asset_of, transaction::Output};
+use super::{Chain, address, token::asset_of, transaction::CardanoOutput};
 use crate::{TransactionError, WalletContext, family::bad};
 use strongroom_domain::{Address, Amount, AssetAmounts};
 
@@ -11,7 +11,7 @@ use strongroom_domain::{Address, Amount, AssetAmounts};
 /// of the tokens.
 pub(super) fn tokens(
     context: &WalletContext<'_>,
-    output: &Output,
+    output: &CardanoOutput,
 ) -> Result<AssetAmounts, TransactionError> {
     let sums = output.tokens.iter().map(|(unit, amount)| {
         let asset = asset_of(context.tokens, context.active_wallet.network, unit)?;
@@ -21,7 +21,7 @@ pub(super) fn tokens(
 }
 
 /// Returns an output's address. Fails unless it is a supported address on this network.
-pub(super) fn payee(chain: &Chain, output: &Output) -> Result<Address, TransactionError> {
+pub(super) fn payee(chain: &Chain, output: &CardanoOutput) -> Result<Address, TransactionError> {
     let address = address::encode(chain, &output.to).map_err(bad)?;
     address::parse(chain.network, address.as_str()).map_err(bad)?;
     Ok(address)

@@ -10,7 +10,7 @@
 use super::{
     Cardano, Chain, address,
     token::unit_of,
-    transaction::{Bundle, Input, MAX_BYTES, Output, Transaction},
+    transaction::{Bundle, CardanoOutput, Input, MAX_BYTES, Transaction},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError, WalletContext,
@@ -149,12 +149,13 @@ impl Planner for Cardano {
 /// Returns the minimum ADA payment to an address, in lovelace. A token payment carries as much in
 /// addition to the token.
 pub(super) fn min_payment(to: &[u8]) -> Result<u64, TransactionError> {
-    let output = Output { to: to.to_vec(), lovelace: u32::MAX.into(), tokens: Bundle::new() };
+    let output =
+        CardanoOutput { to: to.to_vec(), lovelace: u32::MAX.into(), tokens: Bundle::new() };
     min_lovelace(&output, PER_OUTPUT_BYTE)
 }
 
 /// Returns the minimum value of `output`, in lovelace (CIP-55).
-fn min_lovelace(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
+fn min_lovelace(output: &CardanoOutput, per_byte: u64) -> Result<u64, TransactionError> {
     let size = u64::try_from(output.size()?).unwrap_or(u64::MAX);
     size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(amount_overflow)
 }
@@ -175,7 +176,7 @@ fn too_large() -> PlanError {
 /// The outputs that pay a transfer's recipients.
 struct PaymentOutputs {
     /// Only a batch has more than one.
-    outputs: Vec<Output>,
+    outputs: Vec<CardanoOutput>,
     /// Whether the fee is subtracted from the payment.
     subtract_fee: bool,
     /// The ADA that must accompany a token payment. It counts toward the fee.
@@ -224,7 +225,7 @@ impl<'a> Builder<'a> {
                     address::parse(self.network, withdrawal.destination.as_str()).map_err(bad)?;
                 let lovelace =
                     u64::try_from(withdrawal.amount.units()).map_err(|_| amount_overflow())?;
-                Ok::<_, TransactionError>(Output { to, lovelace, tokens: Bundle::new() })
+                Ok::<_, TransactionError>(CardanoOutput { to, lovelace, tokens: Bundle::new() })
             };
             let outputs = request.withdrawals().iter().map(output).collect::<Result<_, _>>()?;
             return Ok(PaymentOutputs { outputs, subtract_fee: false, lovelace_with_token: 0 });
@@ -236,7 +237,7 @@ impl<'a> Builder<'a> {
         let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_utxos)?;
-            let output = Output { to, lovelace: amount, tokens };
+            let output = CardanoOutput { to, lovelace: amount, tokens };
             return Ok(PaymentOutputs {
                 outputs: vec![output],
                 subtract_fee,
@@ -246,9 +247,9 @@ impl<'a> Builder<'a> {
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder with the same encoded size as the real amount.
         let lovelace = u32::MAX.into();
-        let output = Output { to, lovelace, tokens: [(unit, amount)].into() };
+        let output = CardanoOutput { to, lovelace, tokens: [(unit, amount)].into() };
         let lovelace_with_token = min_lovelace(&output, self.tx_params.per_output_byte)?;
-        let output = Output { lovelace: lovelace_with_token, ..output };
+        let output = CardanoOutput { lovelace: lovelace_with_token, ..output };
         Ok(PaymentOutputs { outputs: vec![output], subtract_fee, lovelace_with_token })
     }
 
@@ -291,7 +292,7 @@ impl<'a> Builder<'a> {
             paid.iter().try_fold(self.sums(utxos)?, |(left, tokens), output| {
                 subtract_payment(left, tokens, output)
             })?;
-        let change = Output { to: self.change.clone(), lovelace: left, tokens };
+        let change = CardanoOutput { to: self.change.clone(), lovelace: left, tokens };
         let draft = self.draft(utxos, paid)?;
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
@@ -316,7 +317,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Builds a transaction with a placeholder fee and no change output.
-    fn draft(&self, utxos: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
+    fn draft(&self, utxos: &[Utxo], outputs: Vec<CardanoOutput>) -> Result<Transaction, PlanError> {
         let inputs = utxos
             .iter()
             .map(|utxo| Input::from_outpoint(&utxo.outpoint))
@@ -354,7 +355,7 @@ impl<'a> Builder<'a> {
     fn pay_fee_from_change(
         &self,
         draft: Transaction,
-        change: Output,
+        change: CardanoOutput,
         max_lost_change: u64,
     ) -> Result<Transaction, PlanError> {
         let left = change.lovelace;
@@ -362,7 +363,10 @@ impl<'a> Builder<'a> {
         let minimum = min_lovelace(&change, self.tx_params.per_output_byte)?;
         let fee = self.fee(&add_output(&draft, change.clone()))?;
         if let Some(lovelace) = left.checked_sub(fee).filter(|lovelace| *lovelace >= minimum) {
-            return Ok(Transaction { fee, ..add_output(&draft, Output { lovelace, ..change }) });
+            return Ok(Transaction {
+                fee,
+                ..add_output(&draft, CardanoOutput { lovelace, ..change })
+            });
         }
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
@@ -376,7 +380,7 @@ impl<'a> Builder<'a> {
     fn pay_fee_from_payment(
         &self,
         draft: Transaction,
-        change: Output,
+        change: CardanoOutput,
     ) -> Result<Transaction, PlanError> {
         let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
@@ -400,7 +404,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-fn add_output(to: &Transaction, output: Output) -> Transaction {
+fn add_output(to: &Transaction, output: CardanoOutput) -> Transaction {
     let outputs = to.outputs.iter().cloned().chain([output]).collect();
     Transaction { outputs, ..to.clone() }
 }
@@ -409,7 +413,7 @@ fn add_output(to: &Transaction, output: Output) -> Transaction {
 fn subtract_payment(
     lovelace: u64,
     mut tokens: Bundle,
-    paid: &Output,
+    paid: &CardanoOutput,
 ) -> Result<(u64, Bundle), PlanError> {
     let short = || PlanError::NotYet(reasons::plan_utxos_below_amount());
     let left = lovelace.checked_sub(paid.lovelace).ok_or_else(short)?;

@@ -9,7 +9,7 @@
 use super::{
     Cardano, CardanoTxParams, Chain, address,
     token::{Unit, unit_of},
-    transaction::{Bundle, Input, Output, Transaction},
+    transaction::{Bundle, CardanoOutput, Input, Transaction},
 };
 use crate::{
     ChainFamily, FAMILIES, Payer, PlanError, PlannedTx, Planner as _, Sender, WalletContext,
@@ -77,7 +77,7 @@ fn transaction(context: &WalletContext<'_>, utxos: &[Utxo], pays: Option<&Intent
     if let Some(intent) = pays {
         let to = bytes(intent.destination.as_str());
         let arrives = lovelace(intent.amount_after_fee(Amount::new(FEE.into())).unwrap());
-        let mut paid = Output { to, lovelace: arrives, tokens: Bundle::new() };
+        let mut paid = CardanoOutput { to, lovelace: arrives, tokens: Bundle::new() };
         if !intent.asset.is_native() {
             let unit = unit_of(context.tokens, intent.asset).unwrap();
             *tokens.get_mut(&unit).unwrap() -= arrives;
@@ -88,7 +88,7 @@ fn transaction(context: &WalletContext<'_>, utxos: &[Utxo], pays: Option<&Intent
     }
     let change = address::at(network, protocol, key, CHANGE).unwrap();
     tokens.retain(|_, amount| *amount > 0);
-    outputs.push(Output { to: bytes(change.as_str()), lovelace: left - FEE, tokens });
+    outputs.push(CardanoOutput { to: bytes(change.as_str()), lovelace: left - FEE, tokens });
     let inputs: BTreeSet<_> =
         utxos.iter().map(|utxo| Input::from_outpoint(&utxo.outpoint).unwrap()).collect();
     let keys = utxos.iter().map(|utxo| address::spending_key(protocol, key, utxo.path).unwrap().0);
@@ -168,7 +168,7 @@ fn transactions_match_cardano_serialization_lib() {
     for Vector { name, outputs, id, unsigned, raw } in transactions {
         let output = |OutputVector { to, lovelace, tokens }| {
             let tokens = tokens.iter().map(|(name, amount)| (unit(name), *amount)).collect();
-            Output { to: hex::decode(to).unwrap(), lovelace, tokens }
+            CardanoOutput { to: hex::decode(to).unwrap(), lovelace, tokens }
         };
         let transaction = Transaction {
             inputs: spent.iter().map(|outpoint| Input::from_outpoint(outpoint).unwrap()).collect(),
@@ -265,7 +265,7 @@ fn the_ada_sent_with_a_token_counts_toward_the_fee() {
         2,
         "the inputs are at two addresses"
     );
-    let changed = |change: &dyn Fn(&mut Vec<Output>)| {
+    let changed = |change: &dyn Fn(&mut Vec<CardanoOutput>)| {
         let mut outputs = honest.outputs.clone();
         change(&mut outputs);
         bytes(&Transaction { outputs, ..honest.clone() })

@@ -34,7 +34,7 @@ pub(super) type Bundle = BTreeMap<Unit, u64>;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
     pub(super) inputs: Vec<Input>,
-    pub(super) outputs: Vec<Output>,
+    pub(super) outputs: Vec<CardanoOutput>,
     /// In lovelace.
     pub(super) fee: u64,
     /// The first slot in which the transaction is no longer valid. `None` if it never expires.
@@ -51,7 +51,7 @@ pub(super) struct Input {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Output {
+pub(super) struct CardanoOutput {
     /// The bytes of the address.
     pub(super) to: Vec<u8>,
     /// The ADA amount.
@@ -104,7 +104,7 @@ impl Transaction {
             Ok(Input { transaction: read_array(from)?, index: from.u32()? })
         })?;
         from.u8()?;
-        let outputs = read_list(from, Output::read)?;
+        let outputs = read_list(from, CardanoOutput::read)?;
         from.u8()?;
         let fee = from.u64()?;
         let ttl = if fields == Some(4) {
@@ -185,7 +185,7 @@ impl Input {
     }
 }
 
-impl Output {
+impl CardanoOutput {
     fn read(from: &mut Decoder<'_>) -> Result<Self, decode::Error> {
         from.array()?;
         let to = from.bytes()?.to_vec();

@@ -1,8 +1,8 @@
 //! The consolidated list of financial sanctions of the European Union, in version 1.1 of its CSV file.
 
-use crate::{File, InvalidFile, Source, is_person, published, table};
+use crate::{File, InvalidFile, ListSource, is_person, published, table};
 
-pub(crate) const SOURCE: Source = Source {
+pub(crate) const SOURCE: ListSource = ListSource {
     list: "eu",
     // The token is the same for all clients.
     url: Some(

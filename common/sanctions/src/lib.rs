@@ -5,13 +5,13 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_sanctions::{Name, Names, Source};
+//! use strongroom_sanctions::{Name, SanctionedNames, ListSource};
 //!
 //! let csv = "Report Date: 13-Feb-2026\n\
 //!     Unique ID,Name 6,Name 1,D.O.B\n\
 //!     RUS0042,PETROV,Ivan,dd/mm/1966\n";
-//! let source = Source::for_list("uk").ok_or("there is no such list")?;
-//! let names = Names::from_file(&source.read(csv.as_bytes())?);
+//! let source = ListSource::for_list("uk").ok_or("there is no such list")?;
+//! let names = SanctionedNames::from_file(&source.read(csv.as_bytes())?);
 //!
 //! // Alike by 88 per cent, and born at about the same time.
 //! let client = Name::new("Petrow, Ivan");
@@ -24,9 +24,9 @@
 //! # Where to start
 //!
 //! - [`SOURCES`]: all lists. Each is one file here, and one line there.
-//! - [`Source::read`]: reads a list's file.
+//! - [`ListSource::read`]: reads a list's file.
 //! - [`File`] and [`Entry`]: what it says.
-//! - [`Names::like`]: finds the entries that may match a name.
+//! - [`SanctionedNames::like`]: finds the entries that may match a name.
 
 mod eu;
 mod names;
@@ -39,14 +39,14 @@ mod uk;
 mod un;
 mod xml;
 
-pub use names::{Listed, Name, Names};
+pub use names::{Listed, Name, SanctionedNames};
 
 use std::collections::BTreeSet;
 use strongroom_chains::equivalent_addresses;
 use strongroom_domain::{Address, Digest, Timestamp};
 
 /// A list's name, the address of its newest file, and the function that reads it.
-pub struct Source {
+pub struct ListSource {
     /// The list's name in the policy and in the log.
     pub list: &'static str,
     /// The address of the newest file. `None` if the institution writes the file itself.
@@ -54,7 +54,8 @@ pub struct Source {
     read: fn(&str) -> Result<File, InvalidFile>,
 }
 
-pub static SOURCES: [Source; 5] = [ofac::SOURCE, un::SOURCE, eu::SOURCE, uk::SOURCE, own::SOURCE];
+pub static SOURCES: [ListSource; 5] =
+    [ofac::SOURCE, un::SOURCE, eu::SOURCE, uk::SOURCE, own::SOURCE];
 
 /// The content of a list's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -93,7 +94,7 @@ fn wrong<T>(reason: impl Into<String>) -> Result<T, InvalidFile> {
     Err(InvalidFile(reason.into()))
 }
 
-impl Source {
+impl ListSource {
     /// The source of a list with this name.
     pub fn for_list(list: &str) -> Option<&'static Self> {
         SOURCES.iter().find(|source| source.list == list)

@@ -259,7 +259,7 @@ impl Name {
 
 /// The names on a list.
 #[derive(Clone, Default, Debug)]
-pub struct Names(Vec<Listed>);
+pub struct SanctionedNames(Vec<Listed>);
 
 /// One name of an entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -294,7 +294,7 @@ impl Listed {
     }
 }
 
-impl Names {
+impl SanctionedNames {
     pub fn from_file(file: &File) -> Self {
         let listed = |entry: &Entry| {
             let born = if entry.is_partial { BTreeSet::new() } else { entry.born.clone() };

@@ -1,9 +1,9 @@
 //! The list of Specially Designated Nationals, published by the Office of Foreign Assets Control of
 //! the USA.
 
-use crate::{Entry, File, InvalidFile, Source, is_person, published, wrong, xml};
+use crate::{Entry, File, InvalidFile, ListSource, is_person, published, wrong, xml};
 
-pub(crate) const SOURCE: Source = Source {
+pub(crate) const SOURCE: ListSource = ListSource {
     list: "ofac-sdn",
     url: Some("https://sanctionslistservice.ofac.treas.gov/api/PublicationPreview/exports/SDN.XML"),
     read,

@@ -1,10 +1,10 @@
 //! Addresses that the institution itself won't deal with: a CSV file with the columns `address` and
 //! `reason`.
 
-use crate::{Entry, File, InvalidFile, Source, table, wrong};
+use crate::{Entry, File, InvalidFile, ListSource, table, wrong};
 use strongroom_chains::equivalent_addresses;
 
-pub(crate) const SOURCE: Source = Source { list: "own", url: None, read };
+pub(crate) const SOURCE: ListSource = ListSource { list: "own", url: None, read };
 
 fn read(text: &str) -> Result<File, InvalidFile> {
     let mut entries = Vec::new();

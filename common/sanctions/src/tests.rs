@@ -3,7 +3,7 @@
 //! test data of github.com/moov-io/watchman (Apache 2.0) and from
 //! github.com/0xB10C/ofac-sanctioned-digital-currency-addresses (MIT).
 
-use crate::{Entry, File, InvalidFile, Name, Names, Source, day};
+use crate::{Entry, File, InvalidFile, ListSource, Name, SanctionedNames, day};
 use std::collections::BTreeMap;
 use strongroom_chains::equivalent_addresses;
 
@@ -35,7 +35,7 @@ const UK: &str = "Report Date: 13-Feb-2026\nLast Updated,Unique ID,Name 6,Name 1
     02/02/2024,RUS0042,PETROV,Ivan,Ivanovich,dd/mm/1966\n02/02/2024,RUS0042,PETROFF,Ivan,,\n";
 
 fn read(list: &str, text: &str) -> Result<File, InvalidFile> {
-    Source::for_list(list).unwrap().read(text.as_bytes())
+    ListSource::for_list(list).unwrap().read(text.as_bytes())
 }
 
 /// Ids, names and years of birth.
@@ -153,14 +153,17 @@ fn one_unexpected_word_never_costs_a_whole_list() {
     // Letters in another encoding, as in one name of a file from several hands.
     let text = UK.replace("PETROFF", "PETR\u{d6}V");
     let bytes: Vec<u8> = text.chars().map(|letter| u8::try_from(letter).unwrap()).collect();
-    let file = Source::for_list("uk").unwrap().read(&bytes).unwrap();
+    let file = ListSource::for_list("uk").unwrap().read(&bytes).unwrap();
     assert_eq!(file.partial(), ["RUS0042"]);
     // An entry with an unreadable year of birth is compared by name alone.
-    let unread = Names::from_file(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
+    let unread =
+        SanctionedNames::from_file(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
     let name = Name::new("Ivan Petroff");
     assert!(!unread.like(&name, Some(1999), false, 92).is_empty());
     assert!(
-        Names::from_file(&read("uk", UK).unwrap()).like(&name, Some(1999), false, 92).is_empty()
+        SanctionedNames::from_file(&read("uk", UK).unwrap())
+            .like(&name, Some(1999), false, 92)
+            .is_empty()
     );
 }
 
@@ -179,7 +182,7 @@ fn ofac_names() -> File {
 
 #[test]
 fn a_name_is_found_in_other_spellings_and_scripts() {
-    let names = Names::from_file(&read("un", UN).unwrap());
+    let names = SanctionedNames::from_file(&read("un", UN).unwrap());
     for (name, born, is_found) in [
         ("Éric Badege", Some(1971), true),
         ("Badege, Erik", Some(1973), true),
@@ -218,7 +221,7 @@ fn a_name_is_found_with_other_word_boundaries() {
 fn listed_names_are_found_with_any_space_removed() {
     for entry in ofac_names().entries.iter().step_by(10) {
         let listed = &entry.names[0];
-        let names = Names::from_file(&File::new(None, vec![entry.clone()]));
+        let names = SanctionedNames::from_file(&File::new(None, vec![entry.clone()]));
         for (space, _) in listed.match_indices(' ') {
             let joined =
                 [listed[..space].trim_end_matches([',', '.']), &listed[space + 1..]].concat();
@@ -261,7 +264,7 @@ fn names_in_their_original_script_are_read_and_compared() {
         ("uk", uk, "시험자", true),
         ("uk", uk, "홍길동", false),
     ] {
-        let names = Names::from_file(&read(list, text).unwrap());
+        let names = SanctionedNames::from_file(&read(list, text).unwrap());
         let is_like = !names.like(&Name::new(name), None, false, 88).is_empty();
         assert_eq!(is_like, is_found, "{list}: {name}");
     }
@@ -290,7 +293,7 @@ fn persons_are_compared_with_persons_and_whole_names() {
         born: [born].into(),
         ..Entry::default()
     };
-    let names = Names::from_file(&File::new(
+    let names = SanctionedNames::from_file(&File::new(
         None,
         vec![
             entry("ship", Some(false), ["MARIELLA", "ANNA MARIELLA"], 2001),
@@ -324,7 +327,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     let firsts = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
     let lasts = "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker";
     let list = ofac_names();
-    let names = Names::from_file(&list);
+    let names = SanctionedNames::from_file(&list);
     let mut born = (1950..2000).cycle();
     let mut doubtful = 0;
     for first in firsts.split(' ') {
@@ -340,7 +343,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     for entry in list.entries.iter().filter(|entry| entry.names.len() > 1) {
         let mut others = entry.clone();
         let alias = Name::new(&others.names.remove(1));
-        let others = Names::from_file(&File::new(None, vec![others]));
+        let others = SanctionedNames::from_file(&File::new(None, vec![others]));
         persons += 1;
         recognized += usize::from(!others.like(&alias, None, false, 88).is_empty());
     }

@@ -1,8 +1,8 @@
 //! The UK Sanctions List, published by the Foreign, Commonwealth and Development Office.
 
-use crate::{File, InvalidFile, Source, is_person, published, table, wrong};
+use crate::{File, InvalidFile, ListSource, is_person, published, table, wrong};
 
-pub(crate) const SOURCE: Source = Source {
+pub(crate) const SOURCE: ListSource = ListSource {
     list: "uk",
     url: Some("https://sanctionslist.fcdo.gov.uk/docs/UK-Sanctions-List.csv"),
     read,

@@ -1,8 +1,8 @@
 //! The consolidated list of the Security Council of the United Nations.
 
-use crate::{Entry, File, InvalidFile, Source, are_too_many, is_person, published, wrong, xml};
+use crate::{Entry, File, InvalidFile, ListSource, are_too_many, is_person, published, wrong, xml};
 
-pub(crate) const SOURCE: Source = Source {
+pub(crate) const SOURCE: ListSource = ListSource {
     list: "un",
     url: Some("https://scsanctions.un.org/resources/xml/en/consolidated.xml"),
     read,

@@ -8,7 +8,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_secrets::{SealError, Sealer, Secret};
 use strongroom_store::{
-    Change, KeyValues, KeyValuesError, LogLocation, OpenError, StoreOptions, StoredValue,
+    KeyValueChange, KeyValues, KeyValuesError, LogLocation, OpenError, StoreOptions, StoredValue,
 };
 use strongroom_worker::StepError;
 use zeroize::Zeroizing;
@@ -58,14 +58,14 @@ impl<T> LoadedValue<T> {
         &self.stored.key
     }
 
-    pub fn delete(&self) -> Change {
-        Change::delete(&self.stored)
+    pub fn delete(&self) -> KeyValueChange {
+        KeyValueChange::delete(&self.stored)
     }
 
     /// Changes nothing, but the changes beside it are made only if no other writer has changed this
     /// value.
-    pub fn keep(&self) -> Change {
-        Change::keep(&self.stored)
+    pub fn keep(&self) -> KeyValueChange {
+        KeyValueChange::keep(&self.stored)
     }
 }
 
@@ -106,7 +106,7 @@ impl ServerState {
             }
         }
         for stored in old.list("").await? {
-            self.values.write(vec![Change::create(stored.key, stored.value)]).await?;
+            self.values.write(vec![KeyValueChange::create(stored.key, stored.value)]).await?;
         }
         // Closed first, so that the renamed file is complete.
         drop(old);
@@ -127,12 +127,12 @@ impl ServerState {
             let mut changes = Vec::new();
             for stored in source.iter().cloned() {
                 match old.remove(&stored.key) {
-                    None => changes.push(Change::create(stored.key, stored.value)),
+                    None => changes.push(KeyValueChange::create(stored.key, stored.value)),
                     Some(before) if before.value == stored.value => {}
-                    Some(before) => changes.push(Change::replace(&before, stored.value)),
+                    Some(before) => changes.push(KeyValueChange::replace(&before, stored.value)),
                 }
             }
-            changes.extend(old.values().map(Change::delete));
+            changes.extend(old.values().map(KeyValueChange::delete));
             if self.write(changes).await? {
                 return Ok(());
             }
@@ -146,7 +146,7 @@ impl ServerState {
             let mut changes = Vec::new();
             for stored in backup.values.list("").await? {
                 if self.values.get(&stored.key).await?.is_none() {
-                    changes.push(Change::create(stored.key, stored.value));
+                    changes.push(KeyValueChange::create(stored.key, stored.value));
                 }
             }
             if self.write(changes).await? {
@@ -201,8 +201,8 @@ impl ServerState {
     }
 
     /// Creates a value, unless there is one with this key.
-    pub fn create(&self, key: &str, value: &impl Serialize) -> Result<Change, StateError> {
-        Ok(Change::create(key.to_owned(), self.encrypt(key, value)?))
+    pub fn create(&self, key: &str, value: &impl Serialize) -> Result<KeyValueChange, StateError> {
+        Ok(KeyValueChange::create(key.to_owned(), self.encrypt(key, value)?))
     }
 
     /// Stores a value in place of `loaded`, unless another writer has changed or created it since
@@ -212,14 +212,14 @@ impl ServerState {
         key: &str,
         loaded: Option<&LoadedValue<T>>,
         value: &T,
-    ) -> Result<Change, StateError> {
+    ) -> Result<KeyValueChange, StateError> {
         let Some(loaded) = loaded else { return self.create(key, value) };
-        Ok(Change::replace(&loaded.stored, self.encrypt(key, value)?))
+        Ok(KeyValueChange::replace(&loaded.stored, self.encrypt(key, value)?))
     }
 
     /// Makes all changes durably, or none. `false`: another writer has changed one of the values
     /// since it was read, so read again and decide anew.
-    pub async fn write(&self, changes: Vec<Change>) -> Result<bool, StateError> {
+    pub async fn write(&self, changes: Vec<KeyValueChange>) -> Result<bool, StateError> {
         Ok(self.values.write(changes).await?)
     }
 
@@ -228,8 +228,8 @@ impl ServerState {
         loop {
             let sealed = self.encrypt(key, value)?;
             let change = match self.values.get(key).await? {
-                Some(stored) => Change::replace(&stored, sealed),
-                None => Change::create(key.to_owned(), sealed),
+                Some(stored) => KeyValueChange::replace(&stored, sealed),
+                None => KeyValueChange::create(key.to_owned(), sealed),
             };
             if self.write(vec![change]).await? {
                 return Ok(());
@@ -253,7 +253,7 @@ impl ServerState {
             OsRng.fill_bytes(secret.expose_mut());
             let sealed = self.sealer.seal(&context(&key), secret.expose())?;
             // If another server was faster, the next turn finds its secret.
-            self.write(vec![Change::create(key.clone(), sealed)]).await?;
+            self.write(vec![KeyValueChange::create(key.clone(), sealed)]).await?;
         }
     }
 

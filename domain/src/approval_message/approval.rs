@@ -5,7 +5,7 @@
 //! minute. Verifiers render the same text from the log, so any change to the wording invalidates
 //! existing signatures.
 
-use super::{Message, Names, Phrase, ProposalContext, Vote, phrase};
+use super::{LabelResolver, Message, Phrase, ProposalContext, Vote, phrase};
 use crate::{
     Head, State, UserId,
     policy::{Quorum, Quorums},
@@ -28,7 +28,7 @@ pub fn approval(
         Vote::Approve => "APPROVE",
         Vote::Reject => "REJECT",
     };
-    let names = Names { labels: &state.labels, last: opened.last_label };
+    let names = LabelResolver { labels: &state.labels, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
     Message::titled("Strongroom approval message, version 1")
         .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
@@ -50,7 +50,7 @@ pub fn approval(
 /// Returns the part of the approval message that describes what an open or approved proposal would
 /// do.
 pub fn question(state: &State, votes: &Votes) -> String {
-    let names = Names { labels: &state.labels, last: votes.opened.last_label };
+    let names = LabelResolver { labels: &state.labels, last: votes.opened.last_label };
     votes.opened.subject.question().text(state, names).to_string()
 }
 

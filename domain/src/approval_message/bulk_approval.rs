@@ -5,7 +5,7 @@
 //! with each proposal's remaining lines, worded as in its individual approval message.
 
 use super::{
-    Message, Names, Phrase, ProposalContext,
+    LabelResolver, Message, Phrase, ProposalContext,
     approval::{auto_approver_note, describe_initiator, time_lock},
     phrase, quantity,
 };
@@ -83,7 +83,7 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
 
 /// Returns all lines about one proposal, before shared and omitted lines are removed.
 fn describe(state: &State, opened: &Opened) -> Message {
-    let names = Names { labels: &state.labels, last: opened.last_label };
+    let names = LabelResolver { labels: &state.labels, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
     let question = opened.subject.question().text(state, names);

@@ -173,13 +173,13 @@ fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<Veri
 /// Resolves labels (display names) as they were when a proposal was opened, so that a later rename
 /// doesn't change its approval message.
 #[derive(Clone, Copy)]
-pub(crate) struct Names<'a> {
+pub(crate) struct LabelResolver<'a> {
     labels: &'a Labels,
     /// The sequence number of the last label change before the proposal was opened.
     last: Option<u64>,
 }
 
-impl Names<'_> {
+impl LabelResolver<'_> {
     /// Renders an ID followed by its label. The ID comes first, because a label's wording is
     /// arbitrary.
     pub(crate) fn id(self, what: LabelTarget) -> Phrase {

@@ -15,8 +15,8 @@ pub(crate) const GET: &str = "SELECT key, version, value FROM key_values WHERE k
 pub(crate) const LIST: &str =
     "SELECT key, version, value FROM key_values WHERE key >= $1 AND key < $2 ORDER BY key";
 
-// These take the fields of a `Change` as parameters, in order. They affect no row if the value has
-// changed since it was read.
+// These take the fields of a `KeyValueChange` as parameters, in order. They affect no row if the
+// value has changed since it was read.
 const CREATE: &str = "INSERT INTO key_values (key, version, value) VALUES ($1, $3, $4)
     ON CONFLICT DO NOTHING";
 const REPLACE: &str = "UPDATE key_values SET version = $3, value = $4
@@ -48,7 +48,7 @@ pub trait KeyValues: Send + Sync {
     ///
     /// Returns `false` and changes nothing if another writer has modified one of the values since
     /// it was read. The caller must then read again and retry.
-    fn write(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<bool, KeyValuesError>>;
+    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>>;
 }
 
 /// A value with the version at which it was read.
@@ -64,7 +64,7 @@ pub struct StoredValue {
 
 /// A conditional write, which applies only if the value is unchanged since it was read.
 #[derive(Debug, Clone)]
-pub struct Change {
+pub struct KeyValueChange {
     pub(crate) key: String,
     pub(crate) expected_version: i64,
     /// The version after the change. It is random, so that a value that is deleted and recreated
@@ -74,7 +74,7 @@ pub struct Change {
     pub(crate) statement: &'static str,
 }
 
-impl Change {
+impl KeyValueChange {
     /// Creates a value, provided that the key doesn't exist yet.
     pub fn create(key: String, value: Vec<u8>) -> Self {
         Self::new(CREATE, key, 0, value)
@@ -105,10 +105,12 @@ impl Change {
 
 /// Sorts changes by key, so that concurrent writers lock rows in the same order and can't deadlock.
 /// Rejects duplicate keys.
-pub(crate) fn sorted(mut changes: Vec<Change>) -> Result<Vec<Change>, KeyValuesError> {
+pub(crate) fn sorted(
+    mut changes: Vec<KeyValueChange>,
+) -> Result<Vec<KeyValueChange>, KeyValuesError> {
     changes.sort_by(|left, right| left.key.cmp(&right.key));
     // A second change to the same key would always fail its version check.
-    let is_twice = |pair: &[Change]| matches!(pair, [left, right] if left.key == right.key);
+    let is_twice = |pair: &[KeyValueChange]| matches!(pair, [left, right] if left.key == right.key);
     if changes.windows(2).any(is_twice) {
         return Err(KeyValuesError("one write changes a value twice".to_owned()));
     }

@@ -75,7 +75,7 @@ mod tree;
 
 pub use append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency, StoredOutcome};
 pub use export_file::ExportFile;
-pub use key_values::{Change, KeyValues, KeyValuesError, StoredValue};
+pub use key_values::{KeyValueChange, KeyValues, KeyValuesError, StoredValue};
 pub use location::{LocationError, LogLocation};
 pub use log::{AppendLog, BoxFuture, RawLog, RawOutcome, RawRow, ReadLog, Subscription};
 pub use open::{OpenError, StoreOptions};

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use strongroom_store::{Change, KeyValues, StoredValue};
+use strongroom_store::{KeyValueChange, KeyValues, StoredValue};
 
 /// Runs all tests of [`KeyValues`].
 ///
@@ -20,12 +20,12 @@ pub async fn key_values_suite(open: impl AsyncFn() -> Arc<dyn KeyValues>) {
 }
 
 async fn clear(values: &dyn KeyValues) {
-    let changes = values.list("").await.unwrap().iter().map(Change::delete).collect();
+    let changes = values.list("").await.unwrap().iter().map(KeyValueChange::delete).collect();
     assert!(values.write(changes).await.unwrap());
 }
 
-fn create(key: &str, value: &str) -> Change {
-    Change::create(key.to_owned(), value.as_bytes().to_vec())
+fn create(key: &str, value: &str) -> KeyValueChange {
+    KeyValueChange::create(key.to_owned(), value.as_bytes().to_vec())
 }
 
 async fn stored(values: &dyn KeyValues, key: &str) -> StoredValue {
@@ -48,18 +48,20 @@ async fn a_batch_of_changes_is_atomic(values: &dyn KeyValues) {
     assert!(values.write(vec![create("a", "1"), create("b", "1")]).await.unwrap());
     let a = stored(values, "a").await;
     let b = stored(values, "b").await;
-    let replace = |stored: &StoredValue| Change::replace(stored, b"2".to_vec());
-    assert!(values.write(vec![replace(&b), Change::keep(&a)]).await.unwrap());
+    let replace = |stored: &StoredValue| KeyValueChange::replace(stored, b"2".to_vec());
+    assert!(values.write(vec![replace(&b), KeyValueChange::keep(&a)]).await.unwrap());
     assert_eq!(stored(values, "a").await, a, "keeping a value doesn't change its version");
     // In each batch the change to `b` conflicts with its current version, so nothing is applied.
-    for change in [replace(&b), Change::delete(&b), Change::keep(&b), create("b", "3")] {
+    for change in
+        [replace(&b), KeyValueChange::delete(&b), KeyValueChange::keep(&b), create("b", "3")]
+    {
         let changes = vec![replace(&a), create("c", "1"), change];
         assert!(!values.write(changes).await.unwrap());
         assert_eq!((stored(values, "a").await, values.get("c").await.unwrap()), (a.clone(), None));
         assert_eq!(stored(values, "b").await.value, b"2");
     }
     // A deleted and recreated value has a new version, even with the same content (no ABA problem).
-    assert!(values.write(vec![Change::delete(&a)]).await.unwrap());
+    assert!(values.write(vec![KeyValueChange::delete(&a)]).await.unwrap());
     assert!(values.write(vec![create("a", "1")]).await.unwrap());
     assert!(!values.write(vec![replace(&a)]).await.unwrap());
     // Changing one key twice in a batch is an error, not a conflict.
@@ -72,7 +74,7 @@ async fn one_of_many_writers_of_a_value_wins(
     values: &Arc<dyn KeyValues>,
     other: &Arc<dyn KeyValues>,
 ) {
-    let count_winners = async |change: &dyn Fn(usize) -> Change| {
+    let count_winners = async |change: &dyn Fn(usize) -> KeyValueChange| {
         let start = |number| {
             let table = Arc::clone(if number % 2 == 0 { values } else { other });
             let changes = vec![change(number), create(&format!("winner/{number}"), "")];
@@ -84,15 +86,16 @@ async fn one_of_many_writers_of_a_value_wins(
             winners += usize::from(writer.await.unwrap());
         }
         let recorded = values.list("winner/").await.unwrap();
-        let changes = recorded.iter().map(Change::delete).collect();
+        let changes = recorded.iter().map(KeyValueChange::delete).collect();
         assert!(values.write(changes).await.unwrap());
         assert_eq!(recorded.len(), winners);
         winners
     };
     assert_eq!(count_winners(&|number| create("code", &number.to_string())).await, 1);
     let created = stored(&**values, "code").await;
-    let replace = |number: usize| Change::replace(&created, number.to_string().into_bytes());
+    let replace =
+        |number: usize| KeyValueChange::replace(&created, number.to_string().into_bytes());
     assert_eq!(count_winners(&replace).await, 1);
     let replaced = stored(&**values, "code").await;
-    assert_eq!(count_winners(&|_| Change::delete(&replaced)).await, 1);
+    assert_eq!(count_winners(&|_| KeyValueChange::delete(&replaced)).await, 1);
 }

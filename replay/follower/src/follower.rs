@@ -15,7 +15,7 @@ use strongroom_eventlog::{
     EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::RawEntry,
     leaf_hash,
 };
-use strongroom_replay::{Expected, Fault, Finding, Source, Verifier};
+use strongroom_replay::{Expected, Fault, Finding, LogSource, Verifier};
 use tokio::runtime::Runtime;
 
 /// The copy stores so many entries at once.
@@ -233,7 +233,7 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Adds what an export has after the newest entry. Returns how many entries are new.
-    pub fn read(&mut self, export: Source, checkpoint: Option<&Path>) -> Result<u64, Finding> {
+    pub fn read(&mut self, export: LogSource, checkpoint: Option<&Path>) -> Result<u64, Finding> {
         let size_before = self.size();
         if let Err(finding) = self.read_all(export, checkpoint) {
             // The finding matters more than whether it can be stored.
@@ -244,7 +244,11 @@ impl<K: CopyStorage> Follower<K> {
         Ok(self.size().saturating_sub(size_before))
     }
 
-    fn read_all(&mut self, mut export: Source, checkpoint: Option<&Path>) -> Result<(), Finding> {
+    fn read_all(
+        &mut self,
+        mut export: LogSource,
+        checkpoint: Option<&Path>,
+    ) -> Result<(), Finding> {
         let size_before = self.size();
         let mut position = 0_u64;
         while let Some(raw) = export.read()? {

@@ -1,6 +1,6 @@
 //! `as-of`: shows the state of a verified log at a position or time, from the entries and not from a read model.
 
-use crate::output::{Output, both_sides, print_indented, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, both_sides, print_indented, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ fn parse_moment(text: &str) -> Result<Moment, InvalidMoment> {
 }
 
 impl AsOf {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let is_later = |recorded: &RecordedEntry| match self.moment {
             Moment::Position(position) => recorded.head.position.get() > position,
             Moment::Time(time) => recorded.time > time,

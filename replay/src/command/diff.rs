@@ -1,12 +1,12 @@
 //! `diff`: finds the first difference between two logs. It doesn't verify them, so they can be corrupt or forged.
 
-use crate::output::{Output, print_line};
+use crate::output::{CommandOutput, print_line};
 use crate::pins::open;
 use clap::Args;
 use serde::Serialize;
 use std::path::PathBuf;
 use strongroom_eventlog::{Digest, EntryRef, export::RawEntry, leaf_hash};
-use strongroom_replay::{Fault, Finding, Source};
+use strongroom_replay::{Fault, Finding, LogSource};
 
 #[derive(Args)]
 pub(crate) struct DiffLogs {
@@ -68,7 +68,7 @@ impl DifferingEntry {
 }
 
 impl DiffLogs {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         if self.a == "-" && self.b == "-" {
             let message = "only one log can come from standard input: name a file for the other";
             return Err(Finding::unreadable(message));
@@ -85,11 +85,11 @@ impl DiffLogs {
     /// Compares the logs byte by byte.
     fn diff(&self) -> Result<Diff, Finding> {
         let mut log_a = open(&self.a, self.password_file.clone())?;
-        let mut log_b = Source::open(&self.b, self.password_file.clone())?;
+        let mut log_b = LogSource::open(&self.b, self.password_file.clone())?;
         let mut entries = 0_u64;
         let mut leaf = None;
         loop {
-            let next = |source: &mut Source, name: &str| match source.read() {
+            let next = |source: &mut LogSource, name: &str| match source.read() {
                 Ok(raw) => Ok(raw.map(|raw| raw.pair)),
                 Err(error) => {
                     Err(Finding::from_fault(error.fault, format!("{name}: {error}")).after(entries))

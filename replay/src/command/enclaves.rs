@@ -1,6 +1,6 @@
 //! The command `enclaves` verifies signers' proofs that they run in SGX enclaves. It uses no network.
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ pub(crate) struct Enclaves {
 }
 
 impl Enclaves {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         // Collateral from the time of a proof would hide keys that Intel has revoked since.
         let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let collateral = Collateral::read(&self.collateral, now_s)?;

@@ -1,6 +1,6 @@
 //! `export`: writes a log as files, without checking it, because corruption is evidence.
 
-use crate::output::{Output, print_line};
+use crate::output::{CommandOutput, print_line};
 use crate::pins::LogArguments;
 use clap::Args;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let source = self.place.open()?;
         let options = ExportOptions { segment: self.segment, parquet: self.parquet };
         let (entries, path) = match (&self.out, &self.file) {

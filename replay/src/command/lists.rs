@@ -1,7 +1,7 @@
 //! The command `lists`. The log has the hash of each sanctions list that the server read, and the addresses on
 //! it. This derives the addresses again from the lists' files, so that the server can't leave one out unnoticed.
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use serde::Serialize;
@@ -56,7 +56,7 @@ enum ListError {
 }
 
 impl Lists {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let mut lists = BTreeMap::new();
         self.log.walk_all(|checked| {
             for (_, event) in &checked.recorded.events {
@@ -114,7 +114,7 @@ fn apply_reading(
 
 fn compare(list: &ProvenList, read: &ListRead, directory: &Path) -> Result<(), ListError> {
     let name = read.list.to_string();
-    let source = strongroom_sanctions::Source::for_list(&name).ok_or(ListError::UnknownList)?;
+    let source = strongroom_sanctions::ListSource::for_list(&name).ok_or(ListError::UnknownList)?;
     let path = directory.join(read.sha256.to_string());
     let bytes = std::fs::read(&path).map_err(|error| ListError::Io { path, error })?;
     let file = source.read(&bytes)?;

@@ -1,7 +1,7 @@
 //! `rebuild`: creates a read model from a log, and verifies each entry before using it.
 
 use super::verify::print_verdict;
-use crate::{output::Output, pins::PinnedLog};
+use crate::{output::CommandOutput, pins::PinnedLog};
 use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_eventlog::Position;
@@ -18,7 +18,7 @@ pub(crate) struct Rebuild {
 }
 
 impl Rebuild {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let verdict = rebuild(&self.log, &self.out, Position::LAST)?.finish()?;
         print_verdict(&verdict, &self.log.pins, output);
         Ok(0)

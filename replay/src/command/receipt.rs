@@ -1,7 +1,7 @@
 //! `receipt` verifies receipts. `policy` prints a log's witness policy, which lists the keys of the log
 //! and its witnesses, and says how many cosignatures a checkpoint needs.
 
-use crate::output::{Output, print_indented, print_line};
+use crate::output::{CommandOutput, print_indented, print_line};
 use crate::pins::PinnedLog;
 use clap::Args;
 use std::io::Write as _;
@@ -18,7 +18,7 @@ pub(crate) struct CheckReceipt {
 }
 
 impl CheckReceipt {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         for proven in read_receipts(&self.file, &read_policy(&self.policy)?)? {
             output.print(&proven, || print_receipt(&proven));
         }
@@ -56,7 +56,7 @@ fn print_receipt(proven: &Proven) {
     );
 }
 
-pub(crate) fn print_policy(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+pub(crate) fn print_policy(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
     let verifier = log.walk_all(|_| Ok(()))?;
     let governance = verifier.governance()?;
     let policy = governance.witness_policy()?.to_string();

@@ -1,7 +1,7 @@
 //! `records`: compares records that a compliance server disclosed with the commitments in a log. Records are the
 //! evidence for decisions of compliance. They contain personal data, so the log has only their hashes.
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let mut records = read_records(&self.directory)?;
         self.log.walk_all(|checked| {
             for record in checked.recorded.events.iter().filter_map(|(_, event)| commitment(event))

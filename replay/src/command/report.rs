@@ -2,7 +2,7 @@
 //! and options, every run produces the same files, so auditors can compare theirs with the
 //! institution's.
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let (controls, errors) = read_controls(&self.controls);
         if let Some(error) = errors.first() {
             return Err(Finding::unreadable(error));

@@ -4,7 +4,7 @@
 //! (`--hidden`).
 //! None of this proves that the institution is solvent.
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::{Pins, open};
 use clap::Args;
 use serde_json::json;
@@ -55,7 +55,7 @@ pub(crate) struct Reserves {
 }
 
 impl Reserves {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         match (self.epoch, &self.file) {
             (Some(epoch), Some(log)) => self.derive(epoch, log, output)?,
             (_, file) => self.check_files(file.as_deref(), output)?,
@@ -63,7 +63,11 @@ impl Reserves {
         Ok(0)
     }
 
-    fn check_files(&self, client_file: Option<&str>, output: &Output) -> Result<(), Finding> {
+    fn check_files(
+        &self,
+        client_file: Option<&str>,
+        output: &CommandOutput,
+    ) -> Result<(), Finding> {
         let receipt = match (&self.receipt, &self.witnesses) {
             (Some(receipt), Some(policy)) => Some(read_receipt(receipt, &read_policy(policy)?)?),
             // The command line requires both or none.
@@ -81,7 +85,7 @@ impl Reserves {
         Ok(())
     }
 
-    fn derive(&self, epoch: u32, log: &str, output: &Output) -> Result<(), Finding> {
+    fn derive(&self, epoch: u32, log: &str, output: &CommandOutput) -> Result<(), Finding> {
         let expected = self.pins.expected()?;
         let auditor_data = AuditorData {
             secret: self.secret.as_deref().map(read_epoch_secret).transpose()?,
@@ -123,7 +127,7 @@ fn print_client_proof(proof: &ClientProof) {
 }
 
 /// Shows what is publicly verifiable if the institution hides its totals.
-fn print_commitments(hidden: &Commitments, position: Option<u64>, output: &Output) {
+fn print_commitments(hidden: &Commitments, position: Option<u64>, output: &CommandOutput) {
     let epoch = &hidden.epoch;
     let commitments = hidden.digest();
     let assets: Vec<_> = hidden.assets.iter().map(|commitment| commitment.asset.as_str()).collect();

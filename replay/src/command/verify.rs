@@ -1,18 +1,18 @@
 //! `chain` checks hashes, order and the Merkle tree. `verify` also checks custody rules, signatures,
 //! transactions and balances.
 
-use crate::output::{Output, both_sides, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, both_sides, print_line, warn_if_unpinned};
 use crate::pins::{PinnedLog, Pins};
 use serde_json::json;
 use strongroom_replay::{Finding, LogSummary, RolledBack, Verdict, chain, verify_all};
 
-pub(crate) fn verify(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+pub(crate) fn verify(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
     let verdict = verify_all(log.place.open()?, log.pins.expected()?)?;
     print_verdict(&verdict, &log.pins, output);
     Ok(0)
 }
 
-pub(crate) fn verify_chain(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+pub(crate) fn verify_chain(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
     let summary = chain(log.place.open()?, log.pins.expected()?)?;
     let result = json!({ "rules": "not checked", "end": end_pinning(&log.pins), "log": summary });
     output.print(&result, || {
@@ -23,7 +23,7 @@ pub(crate) fn verify_chain(log: &PinnedLog, output: &Output) -> Result<u8, Findi
     Ok(0)
 }
 
-pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &Output) {
+pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &CommandOutput) {
     output.print(&json!({ "end": end_pinning(pins), "log": verdict }), || {
         print_summary(&verdict.whole);
         print_line(&format!("state digest  {}", verdict.state_digest));

@@ -1,6 +1,6 @@
 //! `witness`: a witness that an outsider, such as a regulator, runs.
 
-use crate::output::{Output, print_line};
+use crate::output::{CommandOutput, print_line};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::net::SocketAddr;
@@ -62,7 +62,7 @@ enum Action {
 }
 
 impl Witness {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         match &self.action {
             Action::Init { key, name, algorithm } => {
                 let public = create_witness_key(key, name, *algorithm)?;
@@ -99,7 +99,7 @@ impl Witness {
 fn run_server(
     listen: SocketAddr,
     witness: Arc<strongroom_replay::Witness>,
-    output: &Output,
+    output: &CommandOutput,
 ) -> std::io::Result<()> {
     outlive_terminal()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

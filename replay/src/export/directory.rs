@@ -7,7 +7,7 @@ use super::{
 use crate::{
     finding::{Fault, Finding},
     name::LogName,
-    source::Source,
+    source::LogSource,
 };
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -28,7 +28,7 @@ pub struct ExportOptions {
 
 /// A source, and what the manifest must say about the entries that were written so far.
 struct Exporter {
-    source: Source,
+    source: LogSource,
     /// The entry to write next. `None` at the end.
     next: Option<RawEntry>,
     tree: Frontier,
@@ -39,7 +39,7 @@ struct Exporter {
 
 /// Writes a log to a new file without checking it, and returns the number of entries. If the source fails, the file keeps
 /// the entries so far, because they are evidence too.
-pub fn export_file(source: Source, path: &Path) -> Result<u64, Finding> {
+pub fn export_file(source: LogSource, path: &Path) -> Result<u64, Finding> {
     let file = File::create_new(path).map_err(|error| Finding::io(path, error))?;
     let mut exporter = Exporter::new(source)?;
     exporter.write_entries(&file, path, u64::MAX)?;
@@ -50,7 +50,7 @@ pub fn export_file(source: Source, path: &Path) -> Result<u64, Finding> {
 /// Writes a log to the directory `out` without checking it, and returns the number of entries. Refuses if the directory has
 /// a finished export, or segments of another log.
 pub fn export_directory(
-    source: Source,
+    source: LogSource,
     out: &Path,
     options: ExportOptions,
 ) -> Result<u64, Finding> {
@@ -89,7 +89,7 @@ pub fn export_directory(
 }
 
 impl Exporter {
-    fn new(mut source: Source) -> Result<Self, Finding> {
+    fn new(mut source: LogSource) -> Result<Self, Finding> {
         let next = source.read()?.map(|raw| raw.pair);
         let name = LogName::default();
         Ok(Self { source, next, tree: Frontier::new(), leaf: Digest::ZERO, name })

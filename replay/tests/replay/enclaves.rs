@@ -28,7 +28,7 @@ async fn verify_says_that_it_left_proofs_unverified() {
 #[test]
 fn an_invalid_proof_doesnt_stop_the_others() {
     use strongroom_replay::{
-        Collateral, EnclaveOutcome, Expected, Fault, QuoteError, Source, enclaves,
+        Collateral, EnclaveOutcome, Expected, Fault, LogSource, QuoteError, enclaves,
     };
 
     let dir = tokio::runtime::Runtime::new().unwrap().block_on(write_log());
@@ -36,7 +36,7 @@ fn an_invalid_proof_doesnt_stop_the_others() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
     // The collateral was valid on 1 July 2025.
     let collateral = Collateral::read(&[file], 1_751_328_000).unwrap();
-    let source = Source::open(log, None).unwrap();
+    let source = LogSource::open(log, None).unwrap();
     let checks = enclaves(&collateral, source, Expected::default()).unwrap();
     assert!(matches!(checks[0].outcome, EnclaveOutcome::Invalid(_)));
     assert_eq!(checks[1].outcome, EnclaveOutcome::NoProof);

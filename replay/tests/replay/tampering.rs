@@ -11,7 +11,7 @@ use std::io::Cursor;
 use strongroom_chains_testkit::scenario;
 use strongroom_domain_testkit::TestLedger;
 use strongroom_eventlog::{export::RawEntry, leaf_hash};
-use strongroom_replay::{Expected, Fault, Source, Verifier, verify};
+use strongroom_replay::{Expected, Fault, LogSource, Verifier, verify};
 use strongroom_store_testkit::export_bytes;
 
 fn code(fault: Fault) -> i32 {
@@ -45,7 +45,7 @@ async fn a_log_is_verified_while_a_server_writes_it() {
 /// Verifies the rest of an export in this process, because starting the program so often would take
 /// too long.
 fn fault(before: &Verifier, rest: Vec<u8>) -> Option<Fault> {
-    let mut source = Source::reader(Box::new(Cursor::new(rest)));
+    let mut source = LogSource::reader(Box::new(Cursor::new(rest)));
     verify(&mut source, &mut before.clone()).err().map(|finding| finding.fault)
 }
 

@@ -17,7 +17,7 @@ use strongroom_compliance::{
     private::{Kind, Person, Record, Store, open_tables},
 };
 use strongroom_domain::{ClientId, Digest, Timestamp, policy::Label, subjects::Purpose};
-use strongroom_sanctions::{Entry, File, Names};
+use strongroom_sanctions::{Entry, File, SanctionedNames};
 use strongroom_secrets::{Secret, WrappingPassphrase};
 use strongroom_store::LogLocation;
 use uuid::Uuid;
@@ -57,7 +57,8 @@ fn compare(store: &Store) {
     let listed = LISTED.lines().skip(1).take(NEW).filter_map(|line| line.split('\t').nth(2));
     let entry = |name: &str| Entry { names: vec![name.to_owned()], ..Entry::default() };
     let entries = listed.map(entry).collect();
-    let names = Names::from_file(&File { sha256: Digest::ZERO, published: None, entries });
+    let names =
+        SanctionedNames::from_file(&File { sha256: Digest::ZERO, published: None, entries });
     let list = Label::try_from("ofac-sdn".to_owned()).unwrap();
     let mut after = None;
     let mut like = 0;

@@ -17,7 +17,7 @@ use strongroom_domain::{
     policy::{Label, ListRules},
 };
 use strongroom_http::read_body;
-use strongroom_sanctions::{File, SOURCES, Source};
+use strongroom_sanctions::{File, ListSource, SOURCES};
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup, after};
 
@@ -40,7 +40,7 @@ pub struct Lists {
 /// Puts a list's file where the running server reads it within a minute. Returns what it says.
 pub(crate) fn import(directory: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
     let lists = SOURCES.each_ref().map(|source| source.list).join(", ");
-    let source = Source::for_list(list)
+    let source = ListSource::for_list(list)
         .ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
     // If this fails, the last file stays in force.
     let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
@@ -86,7 +86,7 @@ impl Job for Lists {
         else {
             return Ok(Next::Done);
         };
-        let Some(source) = Source::for_list(&list.to_string()) else {
+        let Some(source) = ListSource::for_list(&list.to_string()) else {
             let wait = StateReason::new(reasons::list_unsupported(list));
             return Ok(Next::Wait(wait.alert(Role::Administrator)));
         };
@@ -136,7 +136,7 @@ impl Lists {
     /// Has the next changes of the newest file recorded. Returns why not, if it can't be used.
     async fn read(
         &self,
-        source: &'static Source,
+        source: &'static ListSource,
         list: &Label,
     ) -> Result<Result<(), Reason>, StepError> {
         let directory = self.directory.clone();
@@ -185,7 +185,7 @@ impl Lists {
 /// Reads the newest file of a list, and keeps it under its SHA-256. Returns the addresses that it names, too.
 fn read_newest_file(
     directory: &Path,
-    source: &Source,
+    source: &ListSource,
 ) -> anyhow::Result<(File, BTreeSet<Address>)> {
     let bytes = fs::read(directory.join(source.list))?;
     let file = source.read(&bytes)?;

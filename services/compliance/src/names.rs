@@ -26,7 +26,7 @@ use strongroom_domain::{
     subjects::Purpose,
 };
 use strongroom_follower::VerifiedLog;
-use strongroom_sanctions::{File, Name, Names, Source};
+use strongroom_sanctions::{File, ListSource, Name, SanctionedNames};
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
 /// The directory with the data subjects whose names are new.
@@ -56,7 +56,7 @@ pub struct NameIndex {
     /// The directory of the lists' files.
     directory: PathBuf,
     /// By the SHA-256 of a list's file.
-    loaded: Arc<Mutex<BTreeMap<Digest, Arc<Names>>>>,
+    loaded: Arc<Mutex<BTreeMap<Digest, Arc<SanctionedNames>>>>,
 }
 
 /// A listed name that is like a person's.
@@ -82,13 +82,18 @@ pub(crate) fn read_list_file(
         StoreError::Unavailable(format!("the list {list}: {}", error.to_string()))
     };
     let source =
-        Source::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
+        ListSource::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
     let bytes = fs::read(directory.join(sha256.to_string())).map_err(|error| failed(&error))?;
     source.read(&bytes).map_err(|error| failed(&error))
 }
 
 /// The entries of `names` that humans must compare with this person.
-fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeSet<Match> {
+fn matches(
+    list: &Label,
+    names: &SanctionedNames,
+    person: &Person,
+    names_at: u8,
+) -> BTreeSet<Match> {
     let known_as: Vec<_> = person.names.iter().map(|name| Name::new(name)).collect();
     let similar = known_as
         .iter()
@@ -144,12 +149,13 @@ impl NameIndex {
         Ok((known_as, similar))
     }
 
-    fn names(&self, list: &Label, sha256: Digest) -> Result<Arc<Names>, StoreError> {
+    fn names(&self, list: &Label, sha256: Digest) -> Result<Arc<SanctionedNames>, StoreError> {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(names) = loaded.get(&sha256) {
             return Ok(Arc::clone(names));
         }
-        let names = Arc::new(Names::from_file(&read_list_file(&self.directory, list, sha256)?));
+        let names =
+            Arc::new(SanctionedNames::from_file(&read_list_file(&self.directory, list, sha256)?));
         loaded.insert(sha256, Arc::clone(&names));
         Ok(names)
     }
@@ -202,7 +208,7 @@ pub fn compare_next(
     private_store: &Store,
     after: Option<SubjectId>,
     list: &Label,
-    names: &Names,
+    names: &SanctionedNames,
     names_at: u8,
 ) -> Result<(Option<SubjectId>, BTreeSet<SubjectId>), StoreError> {
     let subjects = private_store.subjects(after)?;
@@ -236,7 +242,7 @@ pub struct ListProgress {
     /// The list's file. With another one, all subjects are compared again.
     file: Option<Digest>,
     after: Option<SubjectId>,
-    new: Option<Arc<Names>>,
+    new: Option<Arc<SanctionedNames>>,
     similar: BTreeSet<SubjectId>,
 }
 
@@ -355,20 +361,20 @@ fn new_names(
     before: &str,
     sha256: Digest,
     names_at: u8,
-) -> Result<Names, StoreError> {
+) -> Result<SanctionedNames, StoreError> {
     let newest = read_list_file(directory, list, sha256)?;
     let compared =
         before.split_once(' ').filter(|(_, before)| *before == comparison_settings(names_at));
     let compared =
         compared.and_then(|(sha256, _)| read_list_file(directory, list, sha256.parse().ok()?).ok());
-    let Some(compared) = compared else { return Ok(Names::from_file(&newest)) };
+    let Some(compared) = compared else { return Ok(SanctionedNames::from_file(&newest)) };
     let compared_entries: BTreeMap<_, _> =
         compared.entries.iter().map(|entry| (entry.id.as_str(), entry)).collect();
     let mut new = newest;
     new.entries.retain(|entry| {
         compared_entries.get(entry.id.as_str()).is_none_or(|compared| *compared != entry)
     });
-    Ok(Names::from_file(&new))
+    Ok(SanctionedNames::from_file(&new))
 }
 
 impl Job for NameWatch {
@@ -399,7 +405,7 @@ impl Job for NameWatch {
 
 #[cfg(test)]
 mod tests {
-    use super::{Names, comparison_settings, matches, new_names, persons};
+    use super::{SanctionedNames, comparison_settings, matches, new_names, persons};
     use crate::{
         access_log::tests::test_stores,
         private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
@@ -485,7 +491,7 @@ mod tests {
         let is_like = |names: &[&str]| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
             let person = Person { names, ..Person::default() };
-            !matches(&list, &Names::default(), &person, NAMES_AT).is_empty()
+            !matches(&list, &SanctionedNames::default(), &person, NAMES_AT).is_empty()
         };
         // The last one is in Unicode's private use area.
         for unreadable in ["", "12345", "\u{e000}\u{e001}"] {
@@ -509,7 +515,7 @@ mod tests {
             ("Мария Иванова", "un/incomplete-name"),
         ] {
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
-            let similar = matches(&list, &Names::default(), &person, NAMES_AT);
+            let similar = matches(&list, &SanctionedNames::default(), &person, NAMES_AT);
             assert!(similar.iter().map(|listed| listed.entry.as_str()).eq([entry]), "{name}");
         }
     }

@@ -7,7 +7,7 @@
 
 use crate::{
     Gate, GateError,
-    journal::{Change, ChangeKind},
+    journal::{BalanceChange, ChangeKind},
     lnd::{Info, Invoice, InvoiceState, LndError, PaymentStatus, Transaction},
     lock,
 };
@@ -153,7 +153,7 @@ impl Gate {
         let arrival = GateDeposit { to, amount, locator: hash.clone() };
         let kind = ChangeKind::Arrival(&arrival);
         let payment = Some(hash.as_str());
-        Ok(self.journal.record(&[Change { hash: &invoice.r_preimage, kind, payment }])?)
+        Ok(self.journal.record(&[BalanceChange { hash: &invoice.r_preimage, kind, payment }])?)
     }
 
     /// Finds invoices that were paid while the gate didn't hear of them.
@@ -176,7 +176,7 @@ impl Gate {
             if transaction.num_confirmations >= MIN_CONFIRMATIONS {
                 let hash = &transaction.tx_hash;
                 let kind = ChangeKind::Arrival(&arrival);
-                self.journal.record(&[Change { hash, kind, payment: None }])?;
+                self.journal.record(&[BalanceChange { hash, kind, payment: None }])?;
             }
         }
         let tips = transactions.iter().filter(|transaction| transaction.num_confirmations > 0);

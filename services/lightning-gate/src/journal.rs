@@ -106,7 +106,7 @@ pub struct TakenOrder {
 
 /// A change of the node's money, in satoshis.
 #[derive(Clone, Copy, Debug)]
-pub struct Change<'a> {
+pub struct BalanceChange<'a> {
     /// The event's hash: the payment's preimage, or the id of the Bitcoin transaction.
     pub hash: &'a str,
     pub kind: ChangeKind<'a>,
@@ -284,10 +284,10 @@ impl Journal {
     }
 
     /// Adds events, all or none. Nothing changes if one is known, so callers can repeat this after a crash.
-    pub fn record(&self, changes: &[Change<'_>]) -> Result<()> {
+    pub fn record(&self, changes: &[BalanceChange<'_>]) -> Result<()> {
         let mut db = self.db();
         let transaction = db.transaction()?;
-        for Change { hash, kind, payment } in changes {
+        for BalanceChange { hash, kind, payment } in changes {
             // An arrival has a negative decrease, because it adds to what the node has.
             let (cause, to, amount, decrease) = match kind {
                 ChangeKind::Arrival(GateDeposit { to, amount, locator }) => {
@@ -381,10 +381,10 @@ mod tests {
         GateDeposit { to, amount: Amount::new(amount), locator: locator.to_owned() }
     }
 
-    fn paid(id: &str, paid: u128, cost: u128) -> Change<'_> {
+    fn paid(id: &str, paid: u128, cost: u128) -> BalanceChange<'_> {
         let paid = Amount::new(paid);
         let cost = Amount::new(cost);
-        Change {
+        BalanceChange {
             hash: "preimage",
             kind: ChangeKind::Order { id, cost, paid },
             payment: Some("hash"),
@@ -409,7 +409,7 @@ mod tests {
             for (hash, arrival, payment) in [("aa", &first, Some("hash-1")), ("bb", &second, None)]
             {
                 let kind = ChangeKind::Arrival(arrival);
-                journal.record(&[Change { hash, kind, payment }]).unwrap();
+                journal.record(&[BalanceChange { hash, kind, payment }]).unwrap();
             }
         }
         drop(journal);
@@ -466,7 +466,7 @@ mod tests {
         let (_directory, journal) = journal();
         let deposit = arrival("hash-1", 1_000);
         let kind = ChangeKind::Arrival(&deposit);
-        journal.record(&[Change { hash: "aa", kind, payment: Some("hash-1") }]).unwrap();
+        journal.record(&[BalanceChange { hash: "aa", kind, payment: Some("hash-1") }]).unwrap();
         journal.begin("order", b"raw", "hash-2").unwrap();
         journal.record(&[paid("order", 300, 2)]).unwrap();
         let (at, total) = journal.last().unwrap();
@@ -477,7 +477,8 @@ mod tests {
         // A client pays another client's invoice: both events are there, or none.
         journal.begin("inner", b"raw", "hash-3").unwrap();
         let received = arrival("hash-3", 50);
-        let arrives = Change { hash: "cc", kind: ChangeKind::Arrival(&received), payment: None };
+        let arrives =
+            BalanceChange { hash: "cc", kind: ChangeKind::Arrival(&received), payment: None };
         for _ in 0..2 {
             journal.record(&[arrives, paid("inner", 50, 0)]).unwrap();
         }

@@ -125,7 +125,7 @@ pub struct Transaction {
     pub block_height: u32,
     pub total_fees: Amount,
     pub label: String,
-    pub output_details: Vec<Output>,
+    pub output_details: Vec<LndOutput>,
     #[serde(default, rename = "previous_outpoints")]
     inputs: Vec<Input>,
 }
@@ -153,7 +153,7 @@ impl Transaction {
 }
 
 #[derive(Debug, Deserialize)]
-pub struct Output {
+pub struct LndOutput {
     /// Empty if the output's script has no address.
     pub address: String,
     pub output_index: Amount,

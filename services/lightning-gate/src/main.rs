@@ -54,7 +54,7 @@ enum Command {
     },
 }
 
-type Failure = Box<dyn Error>;
+type BoxError = Box<dyn Error>;
 
 /// The file in the gate's directory with the seed of its Ed25519 key for TLS.
 const KEY_FILE: &str = "gate.key";
@@ -71,7 +71,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn execute(command: Command) -> Result<(), Failure> {
+fn execute(command: Command) -> Result<(), BoxError> {
     let runtime = Runtime::new()?;
     match command {
         Command::Init { config } => runtime.block_on(init(&Config::read(&config)?)),
@@ -82,7 +82,7 @@ fn execute(command: Command) -> Result<(), Failure> {
     }
 }
 
-async fn init(config: &Config) -> Result<(), Failure> {
+async fn init(config: &Config) -> Result<(), BoxError> {
     make_private_directory(&config.data)?;
     let file = config.data.join(KEY_FILE);
     if !file.exists() {
@@ -96,7 +96,7 @@ async fn init(config: &Config) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read_key(config: &Config) -> Result<TlsKey, Failure> {
+fn read_key(config: &Config) -> Result<TlsKey, BoxError> {
     let file = config.data.join(KEY_FILE);
     let secret = read_binary_secret(&file)?;
     let Ok(seed) = secret.expose().try_into() else {
@@ -105,7 +105,7 @@ fn read_key(config: &Config) -> Result<TlsKey, Failure> {
     Ok(TlsKey::from_seed(seed))
 }
 
-async fn run(config: &Config) -> Result<(), Failure> {
+async fn run(config: &Config) -> Result<(), BoxError> {
     outlive_terminal()?;
     let pinned = config.server_keys.clone();
     let tls = listening(&read_key(config)?, move |shown| pinned.contains(&TlsPublicKey(shown)))?;

@@ -4,7 +4,7 @@
 
 use crate::{
     Gate, GateError,
-    journal::{Change, ChangeKind, ManualResolution},
+    journal::{BalanceChange, ChangeKind, ManualResolution},
     lnd::{HtlcFailure, InvoiceState, LndError, Payment, PaymentStatus},
     lock, now,
 };
@@ -268,7 +268,7 @@ impl Gate {
                 let cost = cost.min(task.order.act.max_fee());
                 let kind = ChangeKind::Order { id: &task.id, cost, paid: task.paid };
                 let payment = is_payment.then_some(task.unique_id.as_str());
-                Ok(self.journal.record(&[Change { hash: &proof, kind, payment }])?)
+                Ok(self.journal.record(&[BalanceChange { hash: &proof, kind, payment }])?)
             }
             OrderState::Failed(reason, message) => self.fail(task, reason, message),
             OrderState::Nothing => {
@@ -320,7 +320,8 @@ impl Gate {
         let arrival = GateDeposit { to, amount: task.paid, locator: hash.clone() };
         let order = ChangeKind::Order { id: &task.id, cost: Amount::ZERO, paid: task.paid };
         let changes = [ChangeKind::Arrival(&arrival), order];
-        let changes = changes.map(|kind| Change { hash: &invoice.r_preimage, kind, payment: None });
+        let changes =
+            changes.map(|kind| BalanceChange { hash: &invoice.r_preimage, kind, payment: None });
         Ok(self.journal.record(&changes)?)
     }
 

@@ -19,7 +19,7 @@ use std::{
 };
 use strongroom_domain::{AccountId, Digest};
 use strongroom_follower::{Client, Follower, Identity};
-use strongroom_replay::{Finding, Source};
+use strongroom_replay::{Finding, LogSource};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
 use uuid::Uuid;
 
@@ -135,7 +135,7 @@ impl Command {
                 Err(follower.follow(&server, note))
             }
             Self::Read { export, checkpoint, log } => {
-                let source = Source::open(&export, None)?;
+                let source = LogSource::open(&export, None)?;
                 let mut follower = log.open()?;
                 let new = follower.read(source, checkpoint.as_deref())?;
                 let size = follower.size();

@@ -51,7 +51,7 @@ use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
     application::{Application, ApplicationParts},
-    authorization::{Authorization, Settings},
+    authorization::{Authorization, AuthorizationConfig},
     config::Config,
     rest::operations,
     sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
@@ -120,7 +120,7 @@ async fn open_log(
 
 fn authorization(config: &Config) -> Authorization {
     let public_entries = config.transparency.public_entries;
-    let settings = Settings { public_entries, ..config.authorization };
+    let settings = AuthorizationConfig { public_entries, ..config.authorization };
     Authorization::new(settings, operations::permissions())
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::{Config, Sealing};
 
 /// Parses a minimal configuration followed by `rest`, and returns its sealing key or the error.
-fn read(rest: &str) -> Result<Sealing, crate::Failure> {
+fn read(rest: &str) -> Result<Sealing, crate::BoxError> {
     let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
     let config = Config::parse(&format!("{fixed}{rest}"));
     config.map(|config| config.sealing)

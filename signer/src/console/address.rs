@@ -14,7 +14,7 @@ use strongroom_keystore::pkcs11::KeyKind;
 use strongroom_signer::own_address::{AddressQuery, WalletKey};
 
 use super::{OpenedSigner, files::SignerConfigFile};
-use crate::Failure;
+use crate::BoxError;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
 
 /// Runs the command. It is safe while the signer runs, but may miss the newest log entries, because
 /// the signer buffers up to 1 MiB of them.
-pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn address(arguments: Arguments) -> Result<(), BoxError> {
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let query = match (arguments.index, arguments.address) {
         (Some(index), _) => AddressQuery::At(AddressPath { branch, index }),
@@ -58,7 +58,7 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
 }
 
 /// Returns the public key from this signer's own share or HSM key, rather than from the log.
-fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, Failure> {
+fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, BoxError> {
     let protocol = active.plan.protocol;
     if let Some(kind) = KeyKind::for_protocol(protocol) {
         let hsm = opened.stores.hsm.as_ref().ok_or("signer.toml has no [hsm]")?;

@@ -36,7 +36,7 @@ use strongroom_transport::{
 };
 
 use super::{now, typing};
-use crate::{Failure, pinned_genesis};
+use crate::{BoxError, pinned_genesis};
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -74,7 +74,7 @@ fn corrected_time() -> Timestamp {
     Timestamp::from_micros(now().micros().wrapping_add(CLOCK_CORRECTION.load(Ordering::Relaxed)))
 }
 
-fn require_no_network() -> Result<(), Failure> {
+fn require_no_network() -> Result<(), BoxError> {
     let up = interfaces_up()?;
     if up.is_empty() {
         return Ok(());
@@ -92,7 +92,7 @@ pub(crate) fn init(
     name: &str,
     custodians: &[UserId],
     source: SeedSource,
-) -> Result<Enrollment, Failure> {
+) -> Result<Enrollment, BoxError> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -109,7 +109,7 @@ pub(crate) fn init(
 
 /// Has two current custodians unlock the signer, and replaces the custodians with those in
 /// `arguments`.
-pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure> {
+pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), BoxError> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -126,7 +126,7 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
 }
 
 /// Prompts each user to choose and confirm a passphrase.
-fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, Failure> {
+fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, BoxError> {
     let mut custodians = Vec::new();
     for id in ids {
         let passphrase = ask_passphrase(screen, &format!("{id}, choose a passphrase, alone:"))?;
@@ -140,7 +140,7 @@ fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodi
     Ok(custodians)
 }
 
-fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, Failure> {
+fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, BoxError> {
     let hidden_input = NoEcho::input()?;
     let typed = screen.prompt(question)?;
     drop(hidden_input);
@@ -152,7 +152,7 @@ fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, Fai
 fn choose_two_custodians(
     data: &Path,
     screen: &mut Screen<'_>,
-) -> Result<(Custodian, Custodian), Failure> {
+) -> Result<(Custodian, Custodian), BoxError> {
     let ids = known_custodians(data)?;
     for (number, id) in (1..).zip(&ids) {
         screen.print_line(&format!("{number}  {id}"))?;
@@ -166,7 +166,7 @@ fn choose_custodian(
     ids: &[UserId],
     screen: &mut Screen<'_>,
     question: &str,
-) -> Result<Custodian, Failure> {
+) -> Result<Custodian, BoxError> {
     let number = screen.prompt(question)?.parse::<usize>().ok();
     let id = number.and_then(|number| ids.get(number.checked_sub(1)?));
     let id = *id.ok_or("no custodian has this number")?;
@@ -174,7 +174,7 @@ fn choose_custodian(
 }
 
 /// Runs an offline signing session, from unlocking the signer to showing its responses.
-pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -215,7 +215,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
 
 /// Has the custodians confirm or correct the time, because the signer measures time locks by it and
 /// some hosts have no battery-backed clock.
-fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
+fn confirm_time(screen: &mut Screen<'_>) -> Result<(), BoxError> {
     loop {
         let time = corrected_time();
         let question = format!(
@@ -236,7 +236,7 @@ fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
     }
 }
 
-fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Failure> {
+fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, BoxError> {
     let data = &arguments.data;
     let genesis = pinned_genesis(data)?;
     let (identity, sealer) = Identity::open(data, passphrase)?;
@@ -255,7 +255,7 @@ fn medium_file(path: &Path) -> PathBuf {
 }
 
 /// Reads scanned QR codes from the input until the export is complete.
-fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
+fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, BoxError> {
     let mut scan = Scan::default();
     screen.print_line("Scan the codes of `strongroom airgap export --qr`.")?;
     loop {
@@ -269,7 +269,11 @@ fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
 
 /// Imports the log, and shows its size and check words (a short encoding of its Merkle root) for
 /// comparison with a witness, followed by what has changed.
-fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> Result<(), Failure> {
+fn read_log(
+    signer: &Signer,
+    medium: impl BufRead,
+    screen: &mut Screen<'_>,
+) -> Result<(), BoxError> {
     let read = medium::read(signer, medium)?;
     let tree = signer.tree();
     screen.print_line(&format!(
@@ -291,7 +295,7 @@ fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> R
 }
 
 /// Shows the responses as QR codes until Enter is pressed.
-fn show_responses(completed_session: &OfflineSessionCompleted) -> Result<(), Failure> {
+fn show_responses(completed_session: &OfflineSessionCompleted) -> Result<(), BoxError> {
     while let Err(error) = check_size(Content::Ours, terminal_size()) {
         writeln!(stdout(), "{error}. Then press Enter")?;
         if stdin().lock().read_line(&mut String::new())? == 0 {

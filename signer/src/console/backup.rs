@@ -23,7 +23,7 @@ use strongroom_signer::{
 };
 
 use super::{OpenedSigner, files::SignerConfigFile, now, typing, write_confirmation};
-use crate::Failure;
+use crate::BoxError;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -54,7 +54,7 @@ pub(crate) struct Arguments {
 
 /// Runs the command, which is safe while the signer runs. After a crash, destroy the shards and
 /// start again.
-pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn backup(arguments: &Arguments) -> Result<(), BoxError> {
     let is_at_terminal = stdin().is_terminal() && stdout().is_terminal();
     if arguments.to_files.is_none() && !is_at_terminal {
         return Err("run this at a terminal to see the shards, or add --to-files".into());
@@ -107,7 +107,7 @@ fn warn_before_backup(
     arguments: &Arguments,
     active: &ActiveKey,
     planned: &BackedUp,
-) -> Result<(), Failure> {
+) -> Result<(), BoxError> {
     let recorded = opened.backups.get(&arguments.key).map(Vec::as_slice).unwrap_or_default();
     let mut warnings = Vec::new();
     if let Some(overlap) = ShardOverlap::find(planned, recorded) {
@@ -168,7 +168,7 @@ fn check_shards(
     share: &dyn KeyShare,
     active: &ActiveKey,
     threshold: u16,
-) -> Result<(), Failure> {
+) -> Result<(), BoxError> {
     let first = (1..=threshold).zip(&split.shards).map(|(number, shard)| (number, shard.to_text()));
     let shards: BackupShards = first.collect();
     let restored = rebuild(active.plan.protocol, &split.commitment, &shards)?;
@@ -185,7 +185,7 @@ fn confirmation(
     arguments: &Arguments,
     commitment: &[Bytes],
     epoch: u32,
-) -> Result<BackedUp, Failure> {
+) -> Result<BackedUp, BoxError> {
     let state = opened.audited.state();
     let governance = state.governance.in_force()?;
     let is_unknown = |id: &&UserId| !governance.users.contains_key(id);
@@ -211,7 +211,7 @@ fn confirmation(
 }
 
 /// Shows a shard on the terminal's alternate screen until its officer presses Enter.
-fn show(title: &str, shard: &SeedPhrase) -> Result<(), Failure> {
+fn show(title: &str, shard: &SeedPhrase) -> Result<(), BoxError> {
     let _screen = typing::AlternateScreen::open()?;
     let mut out = stdout();
     writeln!(out, "{title}\n\nWrite these words down. Keep them secret:\n")?;

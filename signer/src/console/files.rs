@@ -7,7 +7,7 @@ use clap::Args;
 use strongroom_secrets::act_as_owner_of;
 use strongroom_signer::config::Config;
 
-use crate::Failure;
+use crate::BoxError;
 
 pub(crate) const DEFAULT_CONFIG: &str = "/etc/strongroom/signer.toml";
 
@@ -19,13 +19,13 @@ pub(crate) struct SignerConfigFile {
 }
 
 impl SignerConfigFile {
-    pub(crate) fn read(&self) -> Result<Config, Failure> {
+    pub(crate) fn read(&self) -> Result<Config, BoxError> {
         Config::read(&self.config)
     }
 
     /// Reads the configuration and, if running as root, switches to the owner of the data
     /// directory. Otherwise the signer couldn't read the files that the command creates there.
-    pub(crate) fn read_as_owner(&self) -> Result<Config, Failure> {
+    pub(crate) fn read_as_owner(&self) -> Result<Config, BoxError> {
         let config = self.read()?;
         act_as_owner_of(&config.data)?;
         Ok(config)
@@ -44,7 +44,7 @@ pub(crate) struct SignerDirectory {
 
 impl SignerDirectory {
     /// Returns the data directory and, if running as root, switches to its owner.
-    pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, Failure> {
+    pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, BoxError> {
         let data = match &self.data {
             Some(data) => data.clone(),
             None => self.file.read()?.data,

@@ -29,7 +29,7 @@ use strongroom_signer::{
     config::Config, follower::read_copy, identity::Identity, shares::ShareName, threshold::KeyShare,
 };
 
-use crate::{Failure, pinned_genesis};
+use crate::{BoxError, pinned_genesis};
 
 /// A signer's unlocked identity and verified log state, as a subcommand uses them.
 pub(crate) struct OpenedSigner {
@@ -45,7 +45,7 @@ pub(crate) struct OpenedSigner {
 
 impl OpenedSigner {
     /// Unlocks the signer's keys, and verifies its copy of the log.
-    pub(crate) fn open(config: Config) -> Result<Self, Failure> {
+    pub(crate) fn open(config: Config) -> Result<Self, BoxError> {
         let genesis = pinned_genesis(&config.data)?;
         let stores = config.key_stores()?;
         let source = stores.source(&config.sealing)?;
@@ -71,7 +71,7 @@ impl OpenedSigner {
 
     /// Loads this signer's share of the key's current epoch (generation of shares), and checks that
     /// the log assigns it to this signer.
-    fn held_share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, Failure> {
+    fn held_share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, BoxError> {
         let protocol = active.plan.protocol;
         let share = self.share_name(active).load(&self.sealer, &self.config.data, protocol)?;
         if active.index_of(self.id()) != Some(share.participant()) {
@@ -81,7 +81,7 @@ impl OpenedSigner {
     }
 
     /// Returns a key that the log shows as generated, even if it is quarantined.
-    pub(crate) fn active(&self, key: KeyId) -> Result<&ActiveKey, Failure> {
+    pub(crate) fn active(&self, key: KeyId) -> Result<&ActiveKey, BoxError> {
         let logged_key = self.audited.state().keys.get(&key);
         Ok(logged_key.ok_or("this signer's log doesn't contain that key")?.existing()?)
     }
@@ -92,12 +92,12 @@ pub(crate) fn now() -> Timestamp {
     SystemTime::now().into()
 }
 
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, BoxError> {
     std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into())
 }
 
 /// Writes this signer's confirmation of a backup or recovery drill to a new JSON file.
-fn write_confirmation(path: &Path, confirmation: &impl serde::Serialize) -> Result<(), Failure> {
+fn write_confirmation(path: &Path, confirmation: &impl serde::Serialize) -> Result<(), BoxError> {
     let json = serde_json::to_string_pretty(confirmation)? + "\n";
     Ok(write_durably(path, json.as_bytes(), IfExists::Keep)?)
 }

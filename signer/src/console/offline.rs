@@ -31,7 +31,7 @@ use super::{
     read_file,
     typing::{AlternateScreen, line},
 };
-use crate::Failure;
+use crate::BoxError;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -97,7 +97,7 @@ struct WalletFile {
 }
 
 impl WalletFile {
-    fn read(&self) -> Result<Descriptor, Failure> {
+    fn read(&self) -> Result<Descriptor, BoxError> {
         Ok(Descriptor::import(&String::from_utf8(read_file(&self.descriptor)?)?)?)
     }
 }
@@ -165,7 +165,7 @@ pub(crate) struct Combine {
     psbts: Vec<PathBuf>,
 }
 
-pub(crate) fn offline(command: &Command) -> Result<(), Failure> {
+pub(crate) fn offline(command: &Command) -> Result<(), BoxError> {
     match command {
         Command::New(file) => new(file),
         Command::Restore(file) => restore(file),
@@ -183,7 +183,7 @@ pub(crate) fn offline(command: &Command) -> Result<(), Failure> {
     }
 }
 
-fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
+fn descriptor(wallet: &Wallet) -> Result<(), BoxError> {
     let script_type = match wallet.script_type {
         ScriptTypeArgument::P2wsh => ScriptType::P2wsh,
         ScriptTypeArgument::P2tr => ScriptType::P2tr,
@@ -203,7 +203,7 @@ fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
     Ok(())
 }
 
-fn address(arguments: &Address) -> Result<(), Failure> {
+fn address(arguments: &Address) -> Result<(), BoxError> {
     let chain = Chain::for_network(arguments.wallet.network)?;
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let path = AddressPath { branch, index: arguments.index };
@@ -213,7 +213,7 @@ fn address(arguments: &Address) -> Result<(), Failure> {
     Ok(())
 }
 
-fn combine(arguments: &Combine) -> Result<(), Failure> {
+fn combine(arguments: &Combine) -> Result<(), BoxError> {
     let chain = Chain::for_network(arguments.wallet.network)?;
     let wallet = arguments.wallet.read()?;
     let psbts = arguments.psbts.iter().map(|path| decode_psbt(read_file(path)?));
@@ -231,11 +231,11 @@ fn combine(arguments: &Combine) -> Result<(), Failure> {
     Ok(())
 }
 
-fn open(file: &File) -> Result<Cosigner, Failure> {
+fn open(file: &File) -> Result<Cosigner, BoxError> {
     open_key(&file.data, &read_secret(&file.passphrase_file)?)
 }
 
-fn new(file: &File) -> Result<(), Failure> {
+fn new(file: &File) -> Result<(), BoxError> {
     let mut out = stdout();
     if !out.is_terminal() {
         return Err("the mnemonic is only shown on a terminal, not in a file or pipe".into());
@@ -256,7 +256,7 @@ fn new(file: &File) -> Result<(), Failure> {
     Ok(())
 }
 
-fn restore(file: &File) -> Result<(), Failure> {
+fn restore(file: &File) -> Result<(), BoxError> {
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     let screen = AlternateScreen::open()?;
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
@@ -267,7 +267,7 @@ fn restore(file: &File) -> Result<(), Failure> {
     Ok(())
 }
 
-fn sign(arguments: &Sign) -> Result<(), Failure> {
+fn sign(arguments: &Sign) -> Result<(), BoxError> {
     let key = open(&arguments.key)?;
     let descriptor = arguments.wallet.read()?;
     let (key_index, _) = key.key_index(&descriptor)?;
@@ -297,7 +297,7 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
 
 /// Signs a proof of possession after confirmation, and prints the cosigner's number and signature
 /// as JSON for `strongroom key proof import`.
-fn prove(arguments: &Prove) -> Result<(), Failure> {
+fn prove(arguments: &Prove) -> Result<(), BoxError> {
     let proving: ProofOfPossessionMessage =
         String::from_utf8(read_file(&arguments.message)?)?.parse()?;
     let key = open(&arguments.key)?;
@@ -325,12 +325,12 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
 }
 
 /// Reads a line from standard input, and fails at its end.
-fn read_input() -> Result<Zeroizing<String>, Failure> {
+fn read_input() -> Result<Zeroizing<String>, BoxError> {
     line()?.ok_or_else(|| "nothing was typed".into())
 }
 
 /// Returns a PSBT in binary form (BIP 174), decoding it from base64 if necessary.
-fn decode_psbt(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
+fn decode_psbt(bytes: Vec<u8>) -> Result<Vec<u8>, BoxError> {
     if bytes.starts_with(b"psbt") {
         return Ok(bytes);
     }

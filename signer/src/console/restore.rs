@@ -21,7 +21,7 @@ use strongroom_signer::{
 };
 
 use super::{OpenedSigner, files::SignerConfigFile, now, typing, write_confirmation};
-use crate::Failure;
+use crate::BoxError;
 
 #[derive(Args)]
 pub(crate) struct RestoreArguments {
@@ -47,7 +47,7 @@ pub(crate) struct DrillArguments {
 
 /// Restores the scalar of a share of the current epoch. A quorum must have approved a reshare that
 /// this signer joins without helpers, which then creates new shares.
-pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
+pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), BoxError> {
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     // Taking the journal lock ensures that the signer isn't running.
     let _journal = SigningHistory::open(&opened.config.data.join("journal"))?;
@@ -88,7 +88,7 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
 fn approved_backup<'a>(
     opened: &OpenedSigner,
     active: &'a ActiveKey,
-) -> Result<(&'a BackedUp, u16), Failure> {
+) -> Result<(&'a BackedUp, u16), BoxError> {
     let me = opened.id();
     let change = active.change.as_ref().filter(|change| change.approved);
     let joining = change
@@ -110,7 +110,7 @@ fn approved_backup<'a>(
 
 /// Runs a recovery drill, which is safe while the signer runs. It writes nothing but the signer's
 /// confirmation.
-pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
+pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), BoxError> {
     // Don't drop root privileges, because the signer's user may not be able to write to the output
     // directory.
     let opened = OpenedSigner::open(arguments.file.read()?)?;

@@ -20,7 +20,7 @@ use strongroom_signer::{
 };
 
 use super::files::SignerConfigFile;
-use crate::Failure;
+use crate::BoxError;
 
 /// The pause between attempts while the key is unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ enum IncompatibleConfigs {
 
 /// Re-encrypts the signer's files under the new key. After a crash, each file decrypts with one of
 /// the two keys, and rerunning the command resumes.
-pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
+pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), BoxError> {
     let to = Config::read(&arguments.to)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
@@ -92,7 +92,7 @@ fn check_compatible(from: &Config, to: &Config) -> Result<(), IncompatibleConfig
 }
 
 /// Generates the AES-256 key that `hsm_key` in `[sealing]` names.
-pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure> {
+pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), BoxError> {
     let config = file.read_as_owner()?;
     let Sealing::Hsm(label) = &config.sealing else {
         return Err("signer.toml has no hsm_key in [sealing]".into());
@@ -108,7 +108,7 @@ pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure
 /// Decrypts the signer's identity, and returns it with the sealer for its other files. Retries
 /// while the key is unavailable, so that the signer recovers without a restart once a sealed Vault
 /// is unsealed.
-pub(crate) fn unlock(config: &Config, stores: &KeyStores) -> Result<(Identity, Sealer), Failure> {
+pub(crate) fn unlock(config: &Config, stores: &KeyStores) -> Result<(Identity, Sealer), BoxError> {
     let source = stores.source(&config.sealing)?;
     let mut reported = None;
     loop {

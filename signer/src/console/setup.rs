@@ -24,7 +24,7 @@ use strongroom_signer::{
 use zeroize::Zeroizing;
 
 use super::files::{DEFAULT_CONFIG, SignerConfigFile, SignerDirectory};
-use crate::{Failure, GENESIS_FILE, pinned_genesis};
+use crate::{BoxError, GENESIS_FILE, pinned_genesis};
 
 const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
 const DEFAULT_PORT: u16 = 3010;
@@ -59,7 +59,7 @@ pub(crate) struct PinArguments {
 
 /// Runs `setup`. It creates the enrollment file first, so that it never generates an identity whose
 /// enrollment file can't be written.
-pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
+pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), BoxError> {
     check_name(&arguments.name)?;
     let path = format!("{}.enrollment", arguments.name);
     // A run that failed after switching to the signer's user couldn't remove its empty enrollment
@@ -82,7 +82,10 @@ pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
 }
 
 /// Creates the signer's files, writes its enrollment file, and returns the enrollment file's fingerprint.
-fn create_signer(arguments: &SetupArguments, mut enrollment_file: File) -> Result<String, Failure> {
+fn create_signer(
+    arguments: &SetupArguments,
+    mut enrollment_file: File,
+) -> Result<String, BoxError> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
     if !arguments.file.config.try_exists()? {
         write_configuration(&arguments.file.config, port)?;
@@ -103,18 +106,18 @@ fn create_signer(arguments: &SetupArguments, mut enrollment_file: File) -> Resul
 
 /// Creates the empty journal and log copy, without which a signer refuses to start. After a crash
 /// here, empty the data directory and start over.
-pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
+pub(crate) fn create_records(data: &Path) -> Result<(), BoxError> {
     Journal::create(&data.join("journal"))?;
     Ok(LogCopy::create(&data.join("log.jsonl"))?)
 }
 
-fn port_of(address: &str) -> Result<u16, Failure> {
+fn port_of(address: &str) -> Result<u16, BoxError> {
     let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     let port = parts.and_then(|(_, port)| port.parse().ok());
     port.ok_or_else(|| format!("{address} is not an address: use HOST:PORT").into())
 }
 
-fn host_name() -> Result<String, Failure> {
+fn host_name() -> Result<String, BoxError> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname")
         .map_err(|error| format!("can't read this host's name ({error}): add --address"))?;
     Ok(name.trim_end().to_owned())
@@ -122,7 +125,7 @@ fn host_name() -> Result<String, Failure> {
 
 /// Writes a random passphrase file, and then a default configuration that refers to it. After a
 /// crash between the two, the next run reuses the passphrase.
-fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
+fn write_configuration(path: &Path, port: u16) -> Result<(), BoxError> {
     let path = std::path::absolute(path)?;
     let is_default = path == Path::new(DEFAULT_CONFIG);
     let data = if is_default { PathBuf::from(DEFAULT_DATA) } else { path.with_file_name("data") };
@@ -167,7 +170,7 @@ fn chown_to_match(data: &Path, file: &Path) -> io::Result<()> {
 }
 
 /// Runs `pin`, which either pins the log for the first time or trusts a new server key.
-pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
+pub(crate) fn pin(arguments: &PinArguments) -> Result<(), BoxError> {
     let data = arguments.directory.enter_as_owner()?;
     if !data.join(ENROLLMENT_FILE).exists() {
         let data = data.display();
@@ -182,7 +185,7 @@ pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
 
 /// Stores the initial pin. This is allowed only once, so that an old pin can't reinstate a revoked
 /// server key.
-fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
+fn pin_log(data: &Path, pin: LogPin) -> Result<(), BoxError> {
     let genesis_file = data.join(GENESIS_FILE);
     if genesis_file.try_exists()? {
         let genesis = pinned_genesis(data)?;
@@ -201,7 +204,7 @@ fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
 }
 
 /// Trusts a new server TLS key. With `is_only`, also revokes all others.
-fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), Failure> {
+fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), BoxError> {
     pinned_genesis(data)?;
     let servers = PinnedServers::new(data);
     if is_only {

@@ -14,7 +14,7 @@ use strongroom_secrets::SecretText;
 use strongroom_signer::backup::{BackupShards, check};
 use zeroize::Zeroizing;
 
-use crate::Failure;
+use crate::BoxError;
 
 /// A guard for the terminal's alternate screen. Dropping it clears that screen and returns to the
 /// main one.
@@ -25,7 +25,7 @@ pub(super) struct AlternateScreen {
 impl AlternateScreen {
     /// Switches to the alternate screen. Fails if stdin is a terminal but stdout isn't, because
     /// typed words would then be echoed on the main screen.
-    pub(super) fn open() -> Result<Self, Failure> {
+    pub(super) fn open() -> Result<Self, BoxError> {
         let is_terminal = stdout().is_terminal();
         if !is_terminal && stdin().is_terminal() {
             return Err("typed words would stay in the terminal: don't redirect the output".into());
@@ -50,7 +50,7 @@ impl Drop for AlternateScreen {
 }
 
 /// Reads a line from standard input, or returns `None` at its end.
-pub(super) fn line() -> Result<Option<Zeroizing<String>>, Failure> {
+pub(super) fn line() -> Result<Option<Zeroizing<String>>, BoxError> {
     // Allocate up front, because reallocating would leave a copy in memory.
     let mut line = Zeroizing::new(String::with_capacity(1024));
     Ok(if stdin().lock().read_line(&mut line)? == 0 { None } else { Some(line) })
@@ -58,7 +58,7 @@ pub(super) fn line() -> Result<Option<Zeroizing<String>>, Failure> {
 
 /// Reads and verifies shards until the backup's threshold is reached. An invalid shard can be
 /// retyped at a terminal, but is fatal if the input is a pipe.
-pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, Failure> {
+pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, BoxError> {
     let needed = usize::from(backup.threshold);
     let mut shards = BackupShards::new();
     while shards.len() < needed {
@@ -93,7 +93,7 @@ pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
 }
 
 /// Parses `<number> <mnemonic>`, and verifies the shard against the backup's commitment.
-fn shard(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), Failure> {
+fn shard(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), BoxError> {
     let (number, mnemonic) = line.trim().split_once(char::is_whitespace).unwrap_or_default();
     let number = number.parse::<u16>().ok();
     let number =

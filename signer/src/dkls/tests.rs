@@ -33,7 +33,8 @@ use super::{
 use crate::threshold::{
     ByParticipant, RoundError, RoundInput, SigningPayload, SigningSession,
     tests::harness::{
-        Change, Shares, Wire, change, generate, honest, run, session, sign, successes, two_of_three,
+        ShareChangeSpec, Shares, Wire, change, generate, honest, run, session, sign, successes,
+        two_of_three,
     },
 };
 
@@ -113,7 +114,7 @@ fn four_changed_messages_at_once_blame_no_honest_signer() {
 #[test]
 fn a_wrong_term_does_not_repair_a_lost_share() {
     let old = two_of_three(&Dkls23);
-    let lost = Change::refresh([1, 3]).joining(2, 2);
+    let lost = ShareChangeSpec::refresh([1, 3]).joining(2, 2);
     let ended = change(&Dkls23, 2, &old, &lost, |round, wire| {
         if round == 1 {
             // Byte 40 is in the term, which follows the fragment (32 bytes), the enum tag and two
@@ -129,7 +130,7 @@ fn a_wrong_term_does_not_repair_a_lost_share() {
 #[test]
 fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
     let old = two_of_three(&Dkls23);
-    let restored = Change { joining: Some(1), ..Change::refresh(1..=3) };
+    let restored = ShareChangeSpec { joining: Some(1), ..ShareChangeSpec::refresh(1..=3) };
     let ended = change(&Dkls23, 2, &old, &restored, |round, wire| {
         if round == 1 {
             // Byte 40 is in the session ID, which follows the fragment, the enum tag and a length.
@@ -152,7 +153,7 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
 #[test]
 fn a_first_message_of_another_plan_aborts_without_blame() {
     let old = two_of_three(&Dkls23);
-    let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
+    let ended = change(&Dkls23, 2, &old, &ShareChangeSpec::refresh(1..=3), |round, wire| {
         if round == 1 {
             let common = Common { session_id: vec![1; 32], chain_code: [2; 32] };
             cheat(wire, |message: &mut Round1Message| {
@@ -182,7 +183,7 @@ fn cheat<T: Serialize + DeserializeOwned>(wire: &mut Wire, alter: impl FnOnce(&m
 #[test]
 fn a_refresh_cannot_change_the_key() {
     let old = two_of_three(&Dkls23);
-    let ended = change(&Dkls23, 2, &old, &Change::refresh([1, 2]), |round, wire| {
+    let ended = change(&Dkls23, 2, &old, &ShareChangeSpec::refresh([1, 2]), |round, wire| {
         if round == 1 {
             cheat(wire, |message: &mut Round1Message| message.fragment += Scalar::ONE);
         }
@@ -195,7 +196,7 @@ fn a_refresh_cannot_change_the_key() {
 #[test]
 fn a_refresh_cannot_leave_a_share_as_it_was() {
     let old = two_of_three(&Dkls23);
-    let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
+    let ended = change(&Dkls23, 2, &old, &ShareChangeSpec::refresh(1..=3), |round, wire| {
         if round == 1 {
             // Each polynomial is a line through the origin, so participant 2 can halve the
             // fragments that it received to get those of participant 1.

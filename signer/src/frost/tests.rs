@@ -25,8 +25,8 @@ use super::{ED25519, FrostShare, TAPROOT, Taproot};
 use crate::threshold::{
     KeyShare as _, RoundError, ThresholdProtocol as _,
     tests::harness::{
-        Change, Protocol, Results, Shares, Wire, change, combined, generate, honest, session, sign,
-        successes,
+        Protocol, Results, ShareChangeSpec, Shares, Wire, change, combined, generate, honest,
+        session, sign, successes,
     },
 };
 
@@ -140,7 +140,7 @@ fn an_invalid_dkg_share_identifies_its_sender() {
 }
 
 /// Runs an honest refresh or reshare and returns the new shares.
-fn changed(protocol: Protocol, threshold: u16, shares: &Shares, to: &Change) -> Shares {
+fn changed(protocol: Protocol, threshold: u16, shares: &Shares, to: &ShareChangeSpec) -> Shares {
     successes(change(protocol, threshold, shares, to, honest))
 }
 
@@ -160,16 +160,16 @@ fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
             let before = successes(generate(protocol, threshold, count, honest));
             let last: Vec<u16> = (count - threshold + 1..=count).collect();
             assert_signs(protocol, &before, &last);
-            let after = changed(protocol, threshold, &before, &Change::refresh(1..=count));
+            let after = changed(protocol, threshold, &before, &ShareChangeSpec::refresh(1..=count));
             check_same_key(&before, &after);
             assert_signs(protocol, &after, &last);
             // First replace the last participant with a new signer, then add one more participant.
-            let replaced = Change::refresh(1..count).joining(count, threshold);
+            let replaced = ShareChangeSpec::refresh(1..count).joining(count, threshold);
             let after = changed(protocol, threshold, &after, &replaced);
             check_same_key(&before, &after);
             assert_signs(protocol, &after, &last);
             if count < 10 {
-                let added = Change::refresh(1..=count).joining(count + 1, threshold);
+                let added = ShareChangeSpec::refresh(1..=count).joining(count + 1, threshold);
                 let after = changed(protocol, threshold, &after, &added);
                 check_same_key(&before, &after);
                 assert_signs(
@@ -186,11 +186,11 @@ fn keys_of_all_sizes_can_be_refreshed_and_change_participants() {
 fn shares_can_change_repeatedly_with_gaps_in_the_numbers() {
     for protocol in FROST {
         let first = successes(generate(protocol, 2, 3, honest));
-        let second = changed(protocol, 2, &first, &Change::refresh([1, 3]));
+        let second = changed(protocol, 2, &first, &ShareChangeSpec::refresh([1, 3]));
         assert_signs(protocol, &second, &[1, 3]);
-        let third = changed(protocol, 2, &second, &Change::refresh([1, 3]).joining(2, 2));
+        let third = changed(protocol, 2, &second, &ShareChangeSpec::refresh([1, 3]).joining(2, 2));
         assert_signs(protocol, &third, &[2, 3]);
-        let fourth = changed(protocol, 2, &third, &Change::refresh([2, 3]).joining(1, 2));
+        let fourth = changed(protocol, 2, &third, &ShareChangeSpec::refresh([2, 3]).joining(1, 2));
         assert_signs(protocol, &fourth, &[1, 2]);
         for older in [&first, &second, &third] {
             check_same_key(older, &fourth);
@@ -264,7 +264,7 @@ fn an_old_share_is_useless_with_new_ones() {
     for (threshold, count) in SIZES {
         let before = successes(generate(&TAPROOT, threshold, count, honest));
         // The last share was stolen, so the others refresh without its participant.
-        let after = changed(&TAPROOT, threshold, &before, &Change::refresh(1..count));
+        let after = changed(&TAPROOT, threshold, &before, &ShareChangeSpec::refresh(1..count));
         check_same_key(&before, &after);
         let fresh: Vec<u16> = (1..threshold).collect();
         assert_cannot_sign(&before, &after, &[count], &fresh);
@@ -285,7 +285,7 @@ fn an_old_share_is_useless_with_new_ones() {
 /// returns the participants that get blamed. `to` is the private message's receiver, or `None` for
 /// the broadcast.
 fn blamed_after_flip(
-    plan: &Change,
+    plan: &ShareChangeSpec,
     round: usize,
     sender: u16,
     to: Option<u16>,
@@ -317,7 +317,7 @@ fn culprits<T>(ended: &Results<T>, sender: u16) -> BTreeSet<u16> {
 /// sum of those it receives, its *sigma*, to the joining participant.
 #[test]
 fn a_cheater_in_a_reshare_is_identified() {
-    let joins = Change::refresh([1, 2]).joining(3, 2);
+    let joins = ShareChangeSpec::refresh([1, 2]).joining(3, 2);
     // A refresh share, and the sigma for the joining participant (the last byte of a helper's
     // message).
     assert_eq!(blamed_after_flip(&joins, 2, 2, Some(1), usize::MAX), [2].into());
@@ -327,7 +327,7 @@ fn a_cheater_in_a_reshare_is_identified() {
     assert_eq!(blamed_after_flip(&joins, 1, 2, Some(1), usize::MAX), [2].into());
     assert_eq!(blamed_after_flip(&joins, 1, 2, None, usize::MAX), [2].into());
     // A refresh polynomial's commitment.
-    let refresh = Change::refresh(1..=3);
+    let refresh = ShareChangeSpec::refresh(1..=3);
     for at in [0, 6, 30, usize::MAX] {
         let culprits = blamed_after_flip(&refresh, 1, 3, None, at);
         assert!(culprits.is_subset(&[3].into()), "{culprits:?}");

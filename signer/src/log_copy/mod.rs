@@ -21,7 +21,7 @@ use strongroom_eventlog::{
 use strongroom_secrets::{IfExists, write_durably};
 use thiserror::Error;
 
-use crate::Failure;
+use crate::BoxError;
 
 /// The maximum number of entries in a page, as returned by [`LogCopy::page_after`].
 const PAGE_ENTRIES: u64 = 512;
@@ -57,7 +57,7 @@ pub enum LogCopyError {
     Forked { actual: Head, acknowledged: Head },
     /// The callback passed to [`LogCopy::open`] rejected an entry.
     #[error("entry {position} of the log copy is invalid: {source}")]
-    RefusedEntry { position: u64, source: Failure },
+    RefusedEntry { position: u64, source: BoxError },
     /// An earlier write failed, so the state on disk is unknown.
     #[error("the log copy stopped after a failed write: check the disk, and restart the signer")]
     Stopped,
@@ -120,7 +120,7 @@ impl LogCopy {
     pub fn open(
         path: &Path,
         acknowledged: Head,
-        mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), Failure>,
+        mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), BoxError>,
     ) -> Result<OpenedLogCopy, LogCopyError> {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;

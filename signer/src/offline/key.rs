@@ -5,7 +5,7 @@ use std::path::Path;
 
 use strongroom_secrets::{IfExists, SealError, Sealer, Secret, SecretText, hd::SeedPhrase};
 
-use crate::{Failure, cosigner::Cosigner};
+use crate::{BoxError, cosigner::Cosigner};
 
 /// The key file's name within its directory.
 const FILE: &str = "offline-key.sealed";
@@ -33,7 +33,7 @@ pub fn store_key(
 }
 
 /// Decrypts the key that [`store_key`] wrote to `directory`.
-pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
+pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, BoxError> {
     let sealer = Sealer::open(directory, passphrase)?;
     Ok(derive_key(&SeedPhrase::from_entropy(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
 }

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use strongroom_chains::bitcoin::multisig::Descriptor;
 use strongroom_domain::{Bytes, KeyId, LogId, approval_message};
 
-use crate::Failure;
+use crate::BoxError;
 
 /// The error for any text that isn't such a message.
 #[derive(Debug, thiserror::Error)]
@@ -33,9 +33,9 @@ pub struct ProofOfPossessionMessage {
 }
 
 impl FromStr for ProofOfPossessionMessage {
-    type Err = Failure;
+    type Err = BoxError;
 
-    fn from_str(text: &str) -> Result<Self, Failure> {
+    fn from_str(text: &str) -> Result<Self, BoxError> {
         let log: LogId = field(text, "Log:")?;
         let key = field(text, "Key:")?;
         let epoch = field(text, "Shares:")?;

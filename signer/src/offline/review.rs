@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::Failure;
+use crate::BoxError;
 use strongroom_chains::bitcoin::{
     DecodeError,
     multisig::{OutputKind, UnsignedTx},
@@ -21,7 +21,7 @@ pub struct Review {
 
 impl Review {
     /// Summarizes a transaction. Fails if an output has no address or an amount is invalid.
-    pub fn from_transaction(unsigned: &UnsignedTx) -> Result<Self, Failure> {
+    pub fn from_transaction(unsigned: &UnsignedTx) -> Result<Self, BoxError> {
         let descriptor = unsigned.descriptor();
         let mut text = String::new();
         let network = unsigned.chain().network;

@@ -94,8 +94,8 @@ pub struct Transaction {
     /// can't be inferred from the input.
     pub spent: Vec<Option<Destination>>,
     /// The creditable outputs. Omits MWEB, CashTokens and unparsable outputs, so use
-    /// [`Output::index`] rather than the position in this list.
-    pub outputs: Vec<Output>,
+    /// [`BitcoinOutput::index`] rather than the position in this list.
+    pub outputs: Vec<BitcoinOutput>,
     /// The serialized transaction, if the node sent it. On Bitcoin Cash, always present in a
     /// [`Block`].
     pub raw: Option<Bytes>,
@@ -137,7 +137,7 @@ impl Transaction {
 
 /// A transaction output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Output {
+pub struct BitcoinOutput {
     /// The output's position in its transaction (`vout`).
     pub index: u32,
     /// The amount in base units, such as satoshis.
@@ -217,10 +217,10 @@ struct OutputResponse {
 }
 
 impl OutputResponse {
-    fn read(self) -> Option<Output> {
+    fn read(self) -> Option<BitcoinOutput> {
         let value = base_units(self.value?.get(), Rounding::Refuse).ok()?;
         let script_pubkey = hex::decode(&self.script?.hex).ok()?;
-        Some(Output { index: self.n?, value, script_pubkey })
+        Some(BitcoinOutput { index: self.n?, value, script_pubkey })
     }
 }
 

@@ -60,7 +60,7 @@ use strongroom_domain::{
     wallet::{ConflictKey, OutPoint},
 };
 
-pub use block::{Block, Output, Transaction};
+pub use block::{BitcoinOutput, Block, Transaction};
 
 /// A JSON-RPC client for a Bitcoin, Litecoin or Bitcoin Cash node.
 pub struct BitcoinNode {

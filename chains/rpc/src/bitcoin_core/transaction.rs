@@ -6,7 +6,7 @@
 
 use super::{
     BitcoinNode, absent_if,
-    block::{self, Block, Output, TransactionResponse},
+    block::{self, BitcoinOutput, Block, TransactionResponse},
     none_if_stale_block,
     status::{Header, REORG_MARGIN},
 };
@@ -83,12 +83,12 @@ pub(super) async fn resolve_source_addresses(
     is_ours: IsOurs<'_>,
 ) -> Result<(), NodeError> {
     // Many inputs may spend outputs of the same large transaction.
-    let mut fetched: BTreeMap<Txid, Vec<Output>> = BTreeMap::new();
+    let mut fetched: BTreeMap<Txid, Vec<BitcoinOutput>> = BTreeMap::new();
     for transaction in &mut block.transactions {
         let missing = transaction.spent.iter().filter(|spent| spent.is_none()).count();
         // Coinbases and confidential inputs have no outpoint.
         let has_outpoints = transaction.inputs.len() == transaction.spent.len();
-        let pays_us = |output: &Output| {
+        let pays_us = |output: &BitcoinOutput| {
             address_of_script(node.chain, &output.script_pubkey).is_some_and(|to| is_ours(&to))
         };
         if !has_outpoints
@@ -117,7 +117,7 @@ pub(super) async fn resolve_source_addresses(
 
 /// Fetches a transaction's outputs from the node's index. The list is empty if it is missing or
 /// unparsable, because one malformed transaction must not block scanning.
-async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
+async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<BitcoinOutput>, NodeError> {
     match node.rpc.request::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
         Ok(response) => {
             let transaction = block::transaction(response);

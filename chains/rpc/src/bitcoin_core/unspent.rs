@@ -42,7 +42,7 @@ struct Unspent {
 
 /// The response to `gettxout`.
 #[derive(Deserialize)]
-struct Output {
+struct UnspentOutput {
     confirmations: u64,
     value: Box<RawValue>,
     #[serde(rename = "scriptPubKey")]
@@ -118,10 +118,11 @@ pub(super) async fn look_up(
     for (number, outpoint) in outpoints.iter().enumerate() {
         node.progress.set(number, outpoints.len());
         let request = json!([outpoint.txid, outpoint.vout, false]);
-        let Some(output) = node.rpc.request::<Option<Output>>(LOOK_UP, request).await? else {
+        let Some(output) = node.rpc.request::<Option<UnspentOutput>>(LOOK_UP, request).await?
+        else {
             continue;
         };
-        let Output { confirmations, value, script } = output;
+        let UnspentOutput { confirmations, value, script } = output;
         let read = utxo(node, outpoint.clone(), &value, &script.hex, confirmations);
         held.extend(read.map_err(|reason| node.rpc.malformed(LOOK_UP, &reason))?);
     }

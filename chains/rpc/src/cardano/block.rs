@@ -35,7 +35,7 @@ struct TransactionId {
 #[derive(Deserialize)]
 struct Contents {
     inputs: Option<Vec<Input>>,
-    outputs: Vec<Output>,
+    outputs: Vec<OutputResponse>,
 }
 
 #[derive(Deserialize)]
@@ -61,7 +61,7 @@ impl Contents {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Output {
+pub(super) struct OutputResponse {
     address: String,
     amount: Vec<Quantity>,
     #[serde(rename = "output_index")]
@@ -81,7 +81,7 @@ struct Unspent {
     tx_hash: Hash<Txid>,
     block: Hash<BlockHash>,
     #[serde(flatten)]
-    output: Output,
+    output: OutputResponse,
 }
 
 #[derive(Deserialize)]
@@ -91,7 +91,7 @@ struct Quantity {
     quantity: Amount,
 }
 
-impl Output {
+impl OutputResponse {
     /// Returns the output's amount of each asset, if the output is creditable.
     ///
     /// The error is the ID of a token that the policy doesn't list, or `None` if the output has a
@@ -255,7 +255,7 @@ impl CardanoNode {
 /// [`DepositSeen::token_locator`].
 fn payments_in<'a>(
     transaction: &Txid,
-    output: &Output,
+    output: &OutputResponse,
     to: &'a Address,
     source_addresses: Option<&'a BTreeSet<Address>>,
     sums: AssetAmounts,
@@ -283,7 +283,7 @@ mod tests {
 
     const NETWORK: Network = Network::CARDANO;
 
-    fn output(unit: &str, script: Option<&str>) -> Output {
+    fn output(unit: &str, script: Option<&str>) -> OutputResponse {
         serde_json::from_value(json!({
             "address": "addr1own", "output_index": 3, "collateral": false,
             "amount": [

@@ -30,4 +30,4 @@ pub use key::{KeyExpression, KeyExpressionError};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};
 pub(super) use unsigned::MAX_LOGGED_BYTES;
-pub use unsigned::{Output, OutputKind, UnsignedTx};
+pub use unsigned::{DecodedOutput, OutputKind, UnsignedTx};

@@ -190,7 +190,7 @@ pub(super) fn descriptor_field() -> ProprietaryKey {
 
 /// A transaction output, decoded for display.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Output {
+pub struct DecodedOutput {
     /// The address that the output pays.
     pub address: Address,
     /// The amount, in base units.
@@ -215,7 +215,7 @@ impl UnsignedTx {
     /// # Errors
     ///
     /// [`DecodeError::UnknownScript`] if an output has no address on this network.
-    pub fn outputs(&self) -> Result<Vec<Output>, DecodeError> {
+    pub fn outputs(&self) -> Result<Vec<DecodedOutput>, DecodeError> {
         let each = self.transaction.output.iter().zip(&self.returns).enumerate();
         let each = each.map(|(output, (paid, own))| {
             let address = Destination::from_script(&paid.script_pubkey)
@@ -223,7 +223,7 @@ impl UnsignedTx {
                 .ok_or(DecodeError::UnknownScript { output })?;
             let amount = Amount::new(paid.value.to_sat().into());
             let kind = own.as_ref().map_or(OutputKind::Payment, |(path, _)| OutputKind::Own(*path));
-            Ok(Output { address, amount, kind })
+            Ok(DecodedOutput { address, amount, kind })
         });
         each.collect()
     }

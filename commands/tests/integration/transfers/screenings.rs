@@ -1,7 +1,7 @@
 //! The server raises an alert before a sanctions list is too old to pay. In this test the list
 //! that the policy needs has never been imported.
 
-use strongroom_commands::screenings::{Checked, Screenings};
+use strongroom_commands::screenings::{ScreeningItem, Screenings};
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
@@ -14,7 +14,11 @@ use strongroom_domain_testkit::names::label;
 async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
     let bus = initialized_bus().await;
     let job = Screenings(bus.clone());
-    assert_eq!(job.step(&Checked::Lists, &mut ()).await, Ok(Next::Done), "the policy needs none");
+    assert_eq!(
+        job.step(&ScreeningItem::Lists, &mut ()).await,
+        Ok(Next::Done),
+        "the policy needs none"
+    );
     bus.change_policy(|policy| {
         let lists = ListRules { need: [label("own")].into(), max_age_s: 86_400, names_at: 92 };
         policy.compliance = Some(ComplianceRules {
@@ -27,6 +31,8 @@ async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
         });
     })
     .await;
-    let Ok(Next::Wait(wait)) = job.step(&Checked::Lists, &mut ()).await else { unreachable!() };
+    let Ok(Next::Wait(wait)) = job.step(&ScreeningItem::Lists, &mut ()).await else {
+        unreachable!()
+    };
     assert_eq!(wait.alert.unwrap().role, Role::Compliance);
 }

@@ -25,7 +25,7 @@ impl ProposalAction for AcceptList {
         decide_on(Stream::Lists, &state.lists, accept)
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> Message {
+    fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
         let last_read = state.lists.known().get(&self.list);
         let entries = last_read.map_or(0, |last_read| last_read.entries);
         let flaw =

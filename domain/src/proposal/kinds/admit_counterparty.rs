@@ -10,7 +10,7 @@ impl ProposalAction for Counterparty {
         decide_on(Stream::Counterparties, &state.counterparties, admit)
     }
 
-    fn text(&self, _: &State, _: Names<'_>) -> Message {
+    fn text(&self, _: &State, _: LabelResolver<'_>) -> Message {
         let Self { lei, name, country, host, tls_key, form, review_by } = self;
         Message::default()
             .field(

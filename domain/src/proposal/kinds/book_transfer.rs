@@ -247,7 +247,7 @@ impl ProposalAction for BookTransfer {
         taken.chain(given).collect()
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
         let leg = |title: &'static str, account: AccountId, amount: Amount| {
             let active_account = state.active_account(account).ok();

@@ -76,7 +76,7 @@ impl ProposalAction for CancelOnChain {
         self.excluded_by.is_none()
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let message = match &self.excluded_by {
             None => cancellation_message(state, self.transfer),
             Some(foreign) => exclusion_message(state, self.transfer, foreign),

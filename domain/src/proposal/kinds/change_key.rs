@@ -23,7 +23,7 @@ impl ProposalAction for KeyChange {
         state.decide_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.clone() }))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let mut message = Message::default()
             .field("CHANGE SHARES", phrase!("of key {}, whose public key stays", self.key));
         if let Ok(active) = state.key(self.key).existing() {
@@ -41,7 +41,7 @@ impl ProposalAction for KeyChange {
 }
 
 /// Lists the signers that stay, leave, help and join, for the approval message.
-fn list_participants(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
+fn list_participants(names: LabelResolver<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
     let KeyChange { key: _, dropped, joining, helpers } = change;
     let signer = |id: &SignerId| phrase!("signer {}", names.id(LabelTarget::Signer(*id)));
     let staying = active.participants.values().filter(|participant| !dropped.contains(participant));

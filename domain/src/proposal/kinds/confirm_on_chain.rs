@@ -45,7 +45,7 @@ impl ProposalAction for ConfirmOnChain {
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let Self { fact, content } = *self;
         let details = match fact {
             _ if fact_content(state, fact) != Some(content) => {

@@ -61,7 +61,7 @@ impl ProposalAction for CreditDiscrepancy {
         Ok(closed.and(deposits::record_and_credit(state, &seen)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         discrepancy_facts(state, names, self.discrepancy, self.amount)
             .unwrap_or_else(|| Message::default().field("CREDIT", "nothing: it is closed"))
             .field("Discrepancy:", self.discrepancy)
@@ -73,7 +73,7 @@ impl ProposalAction for CreditDiscrepancy {
 /// client.
 fn discrepancy_facts(
     state: &State,
-    names: Names<'_>,
+    names: LabelResolver<'_>,
     id: DiscrepancyId,
     amount: Amount,
 ) -> Option<Message> {
@@ -107,7 +107,11 @@ fn discrepancy_facts(
 }
 
 /// Describes the credit of a discrepancy's whole surplus, which a quorum could approve later.
-pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DiscrepancyId) -> Option<Message> {
+pub(super) fn surplus_facts(
+    state: &State,
+    names: LabelResolver<'_>,
+    id: DiscrepancyId,
+) -> Option<Message> {
     let Gap::More(surplus) = state.reconciliation.get(id)?.kind.gap() else { return None };
     Some(
         Message::default()

@@ -78,7 +78,7 @@ impl ProposalAction for HoldDeposit {
         Ok(deposit_events.and(account_events).and(deposits::received(state, id, seen)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let (what, check) = match self.ending {
             HeldOutcome::Returned => (
                 "RETURN        a deposit to its sender; the client doesn't get it",
@@ -122,7 +122,7 @@ fn decide_sequence(
 }
 
 /// Describes a deposit for an approval message.
-pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> Message {
+pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: DepositId) -> Message {
     let Some(seen) = state.deposit(id).seen() else {
         return Message::default().field("Deposit:", id);
     };

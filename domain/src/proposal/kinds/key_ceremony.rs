@@ -34,7 +34,7 @@ impl ProposalAction for KeyCeremony {
         state.decide_key(self.plan.key, Command::Fail { reason: reason.clone() })
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> Message {
+    fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
         match self.plan.protocol.scheme() {
             KeyScheme::Multisig => multisig(names, &self.plan, &self.cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => ceremony(names, &self.plan),
@@ -43,7 +43,7 @@ impl ProposalAction for KeyCeremony {
 }
 
 /// Builds the approval message for a threshold or single key.
-fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
+fn ceremony(names: LabelResolver<'_>, plan: &CeremonyPlan) -> Message {
     let participants =
         plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
     Message::default()
@@ -55,7 +55,7 @@ fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
 
 /// Builds the approval message for a multisig key. It lists every cosigner, because any set of them
 /// that meets the threshold can spend without this log.
-fn multisig(names: Names<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> Message {
+fn multisig(names: LabelResolver<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> Message {
     let total = plan.participants.len().saturating_add(cosigners.len());
     let signers = plan.participants.iter().map(|signer| {
         let label = names.label(LabelTarget::Signer(*signer));

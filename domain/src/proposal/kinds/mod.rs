@@ -47,7 +47,7 @@ pub use unfreeze::Unfreeze;
 
 use crate::{
     ProposalId, Reason, Refusal, State, Timestamp, UserId,
-    approval_message::{Message, Names},
+    approval_message::{LabelResolver, Message},
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
     governance::{ActiveGovernance, Role, SignerChange, UserChange},
@@ -63,7 +63,7 @@ mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
         ErrorCode, Refusal, State, Stream,
-        approval_message::{Message, Names, Phrase, phrase, quantity},
+        approval_message::{LabelResolver, Message, Phrase, phrase, quantity},
         decision::{DecisionResult, Events, decide_on},
         labels::LabelTarget,
         policy::Quorums,
@@ -216,5 +216,5 @@ pub(crate) trait ProposalAction {
 
     /// Returns the approval message that approvers read and sign. It must show every field, and be
     /// understandable without the log.
-    fn text(&self, state: &State, names: Names<'_>) -> Message;
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message;
 }

@@ -22,7 +22,7 @@ impl ProposalAction for Policy {
         true
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> Message {
+    fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
         state.governance.in_force().map_or_else(
             |_| policy::whole(self),
             |governance| policy::change(&state.accounts, &governance.policy, self),

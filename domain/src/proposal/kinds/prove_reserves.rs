@@ -14,7 +14,7 @@ impl ProposalAction for ProveReserves {
         reserves::open(state, Some(approved.id))
     }
 
-    fn text(&self, _: &State, _: Names<'_>) -> Message {
+    fn text(&self, _: &State, _: LabelResolver<'_>) -> Message {
         Message::default()
             .field("PROVE RESERVES", "what clients are owed, and what wallets hold for them")
             .field(

@@ -67,7 +67,7 @@ impl ProposalAction for RaiseMaxFee {
         Ok(events.and(state.decide_wallet(intent.wallet, raise)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let Self { transfer, max_fee } = *self;
         let mut message = Message::default().line("RAISE THE MAX FEE of a pending transfer");
         if let Some(request) = state.transfer(transfer).request() {

@@ -17,7 +17,7 @@ impl ProposalAction for ReleaseKey {
         state.decide_key(self.key, release)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
         let wallet =
             wallet.map(|wallet| phrase!("wallet {}", names.id(LabelTarget::Wallet(wallet))));

@@ -21,7 +21,7 @@ impl ProposalAction for ReleaseSigner {
         state.decide_signer(self.signer, release)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let signer = self.signer;
         let quarantine = state.signers.get(&signer).and_then(|signer| signer.quarantine.as_ref());
         let keys = state.keys.iter().filter(|(_, key)| {

@@ -20,7 +20,7 @@ impl ProposalAction for Rename {
         labels::record(state, LabelChanged { labeled, label, proposal: Some(approved.id) })
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> Message {
+    fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
         let title = match self.labeled {
             LabelTarget::Wallet(_) => "Wallet:",
             LabelTarget::Signer(_) => "Signer:",

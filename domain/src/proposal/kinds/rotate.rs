@@ -37,7 +37,7 @@ impl ProposalAction for Rotation {
         state.decide_wallet(self.wallet, rotate)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let Self { wallet, successor, fee_account, max_fee, fee_total } = *self;
         let mut message = Message::default()
             .line("ROTATE A WALLET'S KEY: its funds move to another wallet, and the key is retired")
@@ -100,7 +100,7 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
 /// Describes a wallet, its key and the key's participants.
 fn describe_wallet(
     state: &State,
-    names: Names<'_>,
+    names: LabelResolver<'_>,
     wallet: WalletId,
     title: &'static str,
 ) -> Message {

@@ -33,7 +33,7 @@ impl ProposalAction for ProposedScreening {
         screening::approve(state, approved.id, self)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let Self { about, check, record } = self;
         let message = Message::default()
             .field("CLEAR", "what a check of compliance leaves open, so that it can go on")

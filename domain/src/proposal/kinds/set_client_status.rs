@@ -42,7 +42,7 @@ impl ProposalAction for SetClientStatus {
         self.clients.iter().map(set).collect()
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> Message {
+    fn text(&self, _: &State, names: LabelResolver<'_>) -> Message {
         let count = self.clients.len();
         let retention = "and from then on personal data is kept for some years only";
         let message = match &self.status {

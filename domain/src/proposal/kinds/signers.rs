@@ -20,7 +20,7 @@ impl ProposalAction for SignerChange {
         Ok(events.and(enroll(state, enrollment, Some(approved.id))?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let mut message = match self {
             Self::Enroll(enrollment) => enrollment_message(enrollment),
             Self::Retire { signer } => Message::default()

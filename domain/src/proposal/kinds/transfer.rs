@@ -62,7 +62,7 @@ impl ProposalAction for ProposedTransfer {
         Ok(state.decide_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         // The common part of the approval message already shows the delay as the proposal's time
         // lock.
         let Self { intent, known_as, delay_s: _, rules, unusual } = self;
@@ -74,7 +74,7 @@ impl ProposalAction for ProposedTransfer {
 }
 
 /// Builds the part of the approval message that describes the intent.
-fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -> Message {
+fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &Label) -> Message {
     let contract = match (intent.to_contract, intent.call.is_some(), intent.asset.is_native()) {
         (false, false, _) | (true, true, _) => None,
         (false, true, _) => Some("NO, says the server's node, although this calls a function"),
@@ -138,12 +138,16 @@ fn token(state: &State, intent: &Intent) -> Option<Phrase> {
 }
 
 /// Names the account that pays the network fee, unless it is the account that pays the amount.
-fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
+fn fee_payer(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
     (intent.fee_account != intent.account)
         .then(|| describe_fee_account(state, names, intent.fee_account))
 }
 
-pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
+pub(super) fn describe_fee_account(
+    state: &State,
+    names: LabelResolver<'_>,
+    account: AccountId,
+) -> Phrase {
     let client = state
         .active_account(account)
         .ok()
@@ -152,7 +156,7 @@ pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: Acc
 }
 
 /// Names the client if it has a label. Its id alone would add nothing to the account's.
-fn labeled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
+fn labeled_client(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
     let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }
@@ -185,7 +189,11 @@ impl TransferAnomaly {
 }
 
 /// Describes an existing transfer, for the approval message of another proposal about it.
-pub(super) fn describe_transfer(state: &State, names: Names<'_>, id: TransferId) -> Message {
+pub(super) fn describe_transfer(
+    state: &State,
+    names: LabelResolver<'_>,
+    id: TransferId,
+) -> Message {
     let Some(request) = state.transfer(id).request() else {
         return Message::default().field("Transfer:", id);
     };

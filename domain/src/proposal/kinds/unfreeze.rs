@@ -43,7 +43,7 @@ impl ProposalAction for Unfreeze {
         self.freezes.iter().filter(|id| state.freezes.get(**id).is_some()).map(lift).collect()
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> Message {
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
         let title = match self.freezes.len() {
             1 => phrase!("LIFT A FREEZE"),
             count => phrase!("LIFT {} FREEZES", count),
@@ -54,7 +54,7 @@ impl ProposalAction for Unfreeze {
     }
 }
 
-fn describe(state: &State, names: Names<'_>, id: FreezeId) -> Message {
+fn describe(state: &State, names: LabelResolver<'_>, id: FreezeId) -> Message {
     let message = Message::default().field("Freeze:", id);
     let Some(frozen) = state.freezes.get(id) else {
         return message.field("Status:", "already lifted");

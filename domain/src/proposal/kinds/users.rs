@@ -25,7 +25,7 @@ impl ProposalAction for UserChange {
         state.decide_governance(Command::ChangeUsers(changed))
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> Message {
+    fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
         state
             .governance
             .in_force()

@@ -10,7 +10,9 @@ use sqlx::{Connection, Row};
 use super::commit::replicated;
 use super::connections::Connections;
 use super::session::Target;
-use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted};
+use crate::key_values::{
+    GET, KeyValueChange, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted,
+};
 use crate::log::BoxFuture;
 use crate::open::{OpenError, StoreOptions};
 
@@ -61,7 +63,7 @@ impl KeyValues for PostgresKeyValues {
         }))
     }
 
-    fn write(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
+    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
         Box::pin(async move {
             let changes = sorted(changes)?;
             self.connections
@@ -75,9 +77,9 @@ impl KeyValues for PostgresKeyValues {
 
 /// Applies `changes` in one transaction. Returns `false` and rolls back if any value has changed
 /// since it was read.
-async fn write(db: &mut PgConnection, changes: &[Change]) -> Result<bool, sqlx::Error> {
+async fn write(db: &mut PgConnection, changes: &[KeyValueChange]) -> Result<bool, sqlx::Error> {
     let mut transaction = db.begin().await?;
-    for Change { key, expected_version, version, value, statement } in changes {
+    for KeyValueChange { key, expected_version, version, value, statement } in changes {
         let query =
             sqlx::query(*statement).bind(key).bind(expected_version).bind(version).bind(value);
         if query.execute(&mut *transaction).await?.rows_affected() == 0 {

@@ -9,7 +9,9 @@ use std::time::Duration;
 use rusqlite::{Connection, OptionalExtension, Row, TransactionBehavior, params, params_from_iter};
 
 use super::{schema, sync_directory};
-use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted};
+use crate::key_values::{
+    GET, KeyValueChange, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted,
+};
 use crate::log::BoxFuture;
 use crate::open::OpenError;
 
@@ -76,7 +78,7 @@ impl KeyValues for SqliteKeyValues {
         }))
     }
 
-    fn write(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
+    fn write(&self, changes: Vec<KeyValueChange>) -> BoxFuture<'_, Result<bool, KeyValuesError>> {
         Box::pin(async move {
             let changes = sorted(changes)?;
             self.run(move |db| write(db, &changes)).await
@@ -90,9 +92,9 @@ fn read(db: &Connection, key: &str) -> rusqlite::Result<Option<StoredValue>> {
 
 /// Applies `changes` in one transaction. Returns `false` and rolls back if any value has changed
 /// since it was read.
-fn write(db: &mut Connection, changes: &[Change]) -> rusqlite::Result<bool> {
+fn write(db: &mut Connection, changes: &[KeyValueChange]) -> rusqlite::Result<bool> {
     let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    for Change { key, expected_version, version, value, statement } in changes {
+    for KeyValueChange { key, expected_version, version, value, statement } in changes {
         let mut prepared = transaction.prepare_cached(&with_sqlite_parameters(statement))?;
         let arguments = params![key, expected_version, version, value];
         // SQLite rejects arguments beyond the last parameter that the statement uses.

@@ -45,7 +45,7 @@ pub(crate) enum End {
 }
 
 /// A modification of a file since its last sync.
-enum Change {
+enum DiskChange {
     Write { offset: usize, bytes: Vec<u8> },
     Resize { len: usize },
 }
@@ -57,7 +57,7 @@ struct File {
     /// The contents that are certain to survive a power cut.
     durable: Vec<u8>,
     /// The unsynced changes from `durable` to `now`, except any that a failed sync dropped.
-    changes: Vec<Change>,
+    changes: Vec<DiskChange>,
     /// Whether the file's directory entry is durable.
     named: bool,
     /// Whether the last sync falsely reported success.
@@ -257,13 +257,16 @@ impl Disk {
         let now = self.calls.writes;
         let in_part = bytes.len() / 2;
         if !runs {
-            self.apply(name, Change::Write { offset, bytes: bytes[..in_part].to_vec() });
+            self.apply(name, DiskChange::Write { offset, bytes: bytes[..in_part].to_vec() });
             return Err(failed("this host went down in a write"));
         }
         for fault in self.faults.clone() {
             match fault {
                 Fault::WriteFails { at } if at == now => {
-                    self.apply(name, Change::Write { offset, bytes: bytes[..in_part].to_vec() });
+                    self.apply(
+                        name,
+                        DiskChange::Write { offset, bytes: bytes[..in_part].to_vec() },
+                    );
                     self.fired.insert("failing write");
                     return Err(failed("a write failed"));
                 }
@@ -275,7 +278,7 @@ impl Disk {
                 _ => {}
             }
         }
-        self.apply(name, Change::Write { offset, bytes: bytes.to_vec() });
+        self.apply(name, DiskChange::Write { offset, bytes: bytes.to_vec() });
         Ok(())
     }
 
@@ -297,11 +300,11 @@ impl Disk {
             self.fired.insert("full disk");
             return Err(failed("the disk is full"));
         }
-        self.apply(name, Change::Resize { len });
+        self.apply(name, DiskChange::Resize { len });
         Ok(())
     }
 
-    fn apply(&mut self, name: &str, change: Change) {
+    fn apply(&mut self, name: &str, change: DiskChange) {
         if let Some(file) = self.files.get_mut(name) {
             change.apply(&mut file.now);
             file.changes.push(change);
@@ -358,7 +361,7 @@ impl Disk {
     }
 }
 
-impl Change {
+impl DiskChange {
     fn apply(&self, to: &mut Vec<u8>) {
         match self {
             Self::Write { offset, bytes } => {
@@ -393,7 +396,7 @@ impl File {
     }
 }
 
-impl Change {
+impl DiskChange {
     /// Applies each sector of a write, or a whole resize, with probability 1/2.
     fn apply_torn(&self, to: &mut Vec<u8>, random: &mut Random) {
         match self {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_eventlog::Digest;
 use strongroom_store::{
-    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Position,
+    Append, AppendError, AppendLog, Idempotency, KeyValueChange, LogLocation, OpenError, Position,
     PostgresLog, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
@@ -20,8 +20,8 @@ fn location(hosts: [&Cluster; 2], database: &str) -> LogLocation {
 }
 
 /// An arbitrary write to the key-value store.
-fn new_value() -> Vec<Change> {
-    vec![Change::create("key".to_owned(), vec![1])]
+fn new_value() -> Vec<KeyValueChange> {
+    vec![KeyValueChange::create("key".to_owned(), vec![1])]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@
 mod rows;
 
 use super::rebuild::rebuild;
-use crate::output::{Output, print_line};
+use crate::output::{CommandOutput, print_line};
 use crate::pins::PinnedLog;
 use clap::Args;
 use serde::Serialize;
@@ -58,7 +58,7 @@ struct StateComparison {
 }
 
 impl Compare {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let model = ReadOnly::open(&self.read_model).map_err(Finding::unreadable)?;
         // One view is one snapshot of the read model, even if reading the log takes long.
         let comparison =

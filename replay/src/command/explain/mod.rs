@@ -7,7 +7,7 @@ mod narrator;
 mod transfer;
 mod transfer_narrator;
 
-use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
 use clap::Args;
 use custody::CustodyStory;
@@ -141,7 +141,7 @@ impl Fact {
 }
 
 impl Explain {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
         let explanation = if let Stream::Transfer(id) = self.subject {
             self.explain(TransferStory::new(id))?
         } else {

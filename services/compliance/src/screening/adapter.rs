@@ -1,7 +1,7 @@
-//! Any vendor, through a small program of the institution: it gets each [`Question`] as JSON by `POST`, and responds with
+//! Any vendor, through a small program of the institution: it gets each [`ScreeningRequest`] as JSON by `POST`, and responds with
 //! `{"level": "…", "categories": ["…"]}`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService};
+use super::{ScreeningFinding, ScreeningQuery, ScreeningRequest, ScreeningService};
 use crate::reasons;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -41,14 +41,17 @@ impl ScreeningService for Adapter {
         }
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
+    fn ask<'a>(
+        &'a self,
+        question: &'a ScreeningRequest,
+    ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
             let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
             // The error would quote the response, which can contain personal data.
             let wrong = |_quotes| Unavailable(reasons::screening_response_invalid(&self.name));
             let ServiceResponse { level, categories } = response.map_err(wrong)?;
-            Ok(Finding { level, categories, raw })
+            Ok(ScreeningFinding { level, categories, raw })
         })
     }
 }
@@ -85,7 +88,7 @@ pub(super) async fn post(
 
 #[cfg(test)]
 mod tests {
-    use super::{Adapter, Question, ScreeningQuery, ScreeningService as _, StepError};
+    use super::{Adapter, ScreeningQuery, ScreeningRequest, ScreeningService as _, StepError};
     use std::time::Duration;
     use strongroom_domain::Network;
     use tokio::{
@@ -117,10 +120,13 @@ mod tests {
         (level, server.await.unwrap())
     }
 
-    fn question() -> Question {
+    fn question() -> ScreeningRequest {
         let network = Network::LITECOIN_REGTEST;
         let address = "rltc1q".parse().unwrap();
-        Question { id: "1-0".to_owned(), about: ScreeningQuery::Address { network, address } }
+        ScreeningRequest {
+            id: "1-0".to_owned(),
+            about: ScreeningQuery::Address { network, address },
+        }
     }
 
     #[tokio::test]

@@ -37,16 +37,19 @@ pub trait ScreeningService: Send + Sync {
     /// Whether it supports this query.
     fn knows(&self, query: &ScreeningQuery) -> bool;
     /// Safe to repeat with the same id. A service that doesn't respond as agreed is unavailable, and is asked again.
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>>;
+    fn ask<'a>(
+        &'a self,
+        question: &'a ScreeningRequest,
+    ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>>;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Question {
+pub struct ScreeningRequest {
     pub id: String,
     pub about: ScreeningQuery,
 }
 
-impl Question {
+impl ScreeningRequest {
     /// A service can respond from memory if it knows the id. So each question has its own, and another one tomorrow.
     fn new(about: &ScreeningSubject, query: ScreeningQuery, today: Date) -> Self {
         let query_hash = Digest::sha256(format!("{query:?}").as_bytes()).to_string();
@@ -73,7 +76,7 @@ pub enum ScreeningQuery {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Finding {
+pub struct ScreeningFinding {
     /// The policy says what follows from each level. Humans review levels that it doesn't name.
     pub level: String,
     /// Why, in the service's words.
@@ -134,13 +137,13 @@ impl Screening {
         service: &dyn ScreeningService,
         about: &ScreeningSubject,
         queries: Vec<ScreeningQuery>,
-    ) -> Result<(ScreeningOutcome, Vec<Finding>), StepError> {
+    ) -> Result<(ScreeningOutcome, Vec<ScreeningFinding>), StepError> {
         let mut worst = ScreeningOutcome::Clear;
         let mut findings = Vec::new();
         let queries = queries.into_iter().filter(|query| service.knows(query));
         let today = Date::from_timestamp(self.custody.now());
         for query in queries {
-            let question = Question::new(about, query, today);
+            let question = ScreeningRequest::new(about, query, today);
             let finding = service.ask(&question).await?;
             let outcome =
                 self.custody.read(|state| Some(rules(state)?.outcome(name, &finding.level)));
@@ -235,7 +238,7 @@ impl Job for Screening {
 
 #[cfg(test)]
 mod tests {
-    use super::{BTreeSet, Date, Person, Question, ScreeningQuery, ScreeningSubject};
+    use super::{BTreeSet, Date, Person, ScreeningQuery, ScreeningRequest, ScreeningSubject};
     use strongroom_domain::{Timestamp, TransferId};
     use uuid::Uuid;
 
@@ -246,7 +249,8 @@ mod tests {
         let id = |name: &str, day| {
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             let query = ScreeningQuery::Name { person, cleared_entries: BTreeSet::new() };
-            Question::new(&ScreeningSubject::Transfer(TransferId(Uuid::nil())), query, day).id
+            ScreeningRequest::new(&ScreeningSubject::Transfer(TransferId(Uuid::nil())), query, day)
+                .id
         };
         assert_eq!(id("Smith", today), id("Smith", today));
         assert_ne!(id("Smith", today), id("Jones", today));

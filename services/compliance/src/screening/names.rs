@@ -1,6 +1,6 @@
 //! Sanctions lists as a service called `names`. Its levels are `none` and `alike`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService};
+use super::{ScreeningFinding, ScreeningQuery, ScreeningRequest, ScreeningService};
 use crate::{NameIndex, reasons};
 use futures::future::BoxFuture;
 use std::fmt::Display;
@@ -18,7 +18,10 @@ impl ScreeningService for ListedNames {
         matches!(query, ScreeningQuery::Name { .. })
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
+    fn ask<'a>(
+        &'a self,
+        question: &'a ScreeningRequest,
+    ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Name { person, cleared_entries } = &question.about else {
                 return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
@@ -33,7 +36,7 @@ impl ScreeningService for ListedNames {
                 similar.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
             similar.retain(|listed| !cleared_entries.contains(&listed.entry));
             let level = if similar.is_empty() { "none" } else { "alike" };
-            Ok(Finding {
+            Ok(ScreeningFinding {
                 level: level.to_owned(),
                 raw: serde_json::to_vec(&similar).map_err(|error| failed(&error))?,
                 categories: similar.into_iter().map(|listed| listed.entry).collect(),

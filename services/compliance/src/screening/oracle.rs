@@ -1,7 +1,7 @@
 //! Chainalysis' sanctions oracle, a contract with the function `isSanctioned(address)`. Its levels are `none` and
 //! `sanctioned`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService, adapter::post};
+use super::{ScreeningFinding, ScreeningQuery, ScreeningRequest, ScreeningService, adapter::post};
 use crate::reasons;
 use futures::future::BoxFuture;
 use serde::Deserialize;
@@ -38,7 +38,10 @@ impl ScreeningService for SanctionsOracle {
         matches!(query, ScreeningQuery::Address { network, .. } if self.networks.contains_key(network))
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
+    fn ask<'a>(
+        &'a self,
+        question: &'a ScreeningRequest,
+    ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Address { network, address } = &question.about else {
                 return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
@@ -56,7 +59,7 @@ impl ScreeningService for SanctionsOracle {
             let level = level(response.get("result").and_then(Value::as_str).unwrap_or_default());
             let level =
                 level.ok_or_else(|| Unavailable(reasons::oracle_response_invalid(*network)))?;
-            Ok(Finding { level: level.to_owned(), categories: Vec::new(), raw })
+            Ok(ScreeningFinding { level: level.to_owned(), categories: Vec::new(), raw })
         })
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
-use strongroom_api::names::Names;
+use strongroom_api::names::UserNames;
 use strongroom_cli::{
     enrollment_file::{ApproverEnrollment, random_user},
     policy::read_policy,
@@ -176,7 +176,7 @@ pub(crate) struct GovernanceDraft {
     /// Each signer's id, by the name in its enrollment.
     pub(crate) signers: BTreeMap<Label, SignerId>,
     /// The names of users with an enrollment file, which pages show.
-    pub(crate) user_names: Names,
+    pub(crate) user_names: UserNames,
 }
 
 impl GovernanceSpec {
@@ -189,7 +189,7 @@ impl GovernanceSpec {
     pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<GovernanceDraft> {
         let mut user_ids = BTreeMap::new();
         let mut users = Vec::new();
-        let mut user_names = Names::new();
+        let mut user_names = UserNames::new();
         for spec in self.users {
             let name = spec.name.clone();
             let has_enrollment_file = spec.enrollment_file.is_some();

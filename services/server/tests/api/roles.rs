@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use strongroom_api::{
-    authorization::{Authorization, Settings},
+    authorization::{Authorization, AuthorizationConfig},
     caller::{Caller, Credential},
     rest::{
         document,
@@ -43,7 +43,7 @@ fn caller(name: &str) -> Caller {
 async fn every_route_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
-    let policy = Authorization::new(Settings::default(), permissions());
+    let policy = Authorization::new(AuthorizationConfig::default(), permissions());
     for operation in TABLE.iter() {
         let name = operation.name;
         for (method, path) in &operation.routes {
@@ -81,7 +81,7 @@ async fn every_route_does_what_the_policy_decides() {
 async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let policy = Authorization::new(Settings::default(), permissions());
+    let policy = Authorization::new(AuthorizationConfig::default(), permissions());
     let subject = &document()["components"]["schemas"]["OpenProposal"]["properties"]["subject"];
     let mut refused_kinds = 0;
     for variant in subject["oneOf"].as_array().unwrap() {
@@ -125,7 +125,7 @@ fn call(field: &Value) -> String {
 async fn every_graphql_field_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let policy = Authorization::new(Settings::default(), permissions());
+    let policy = Authorization::new(AuthorizationConfig::default(), permissions());
     let type_fields =
         "{ fields { name args { name type { kind ofType { name } } } type { kind } } }";
     let schema = format!("{{ __schema {{ queryType {type_fields} mutationType {type_fields} }} }}");

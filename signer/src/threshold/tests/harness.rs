@@ -173,7 +173,7 @@ pub(crate) fn two_of_three(protocol: Protocol) -> Shares {
 
 /// Describes a refresh or reshare.
 #[derive(Clone)]
-pub(crate) struct Change {
+pub(crate) struct ShareChangeSpec {
     /// The participants afterwards, including the joining one.
     pub(crate) participants: Vec<u16>,
     /// The participant that has no share yet, or only a secret scalar restored from a backup.
@@ -182,7 +182,7 @@ pub(crate) struct Change {
     pub(crate) helpers: Vec<u16>,
 }
 
-impl Change {
+impl ShareChangeSpec {
     /// Gives new shares to these existing participants, and drops any others.
     pub(crate) fn refresh(participants: impl IntoIterator<Item = u16>) -> Self {
         let participants = participants.into_iter().collect();
@@ -212,7 +212,7 @@ pub(crate) fn change(
     protocol: Protocol,
     threshold: u16,
     old: &Shares,
-    change: &Change,
+    change: &ShareChangeSpec,
     tamper: impl FnMut(usize, &mut Wire),
 ) -> Results<Arc<dyn KeyShare>> {
     let package = old.values().next().unwrap().public_key_package();

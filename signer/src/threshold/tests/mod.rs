@@ -19,8 +19,8 @@ use tempfile::tempdir;
 use super::{CeremonyInput, MAX_PAYLOADS, PROTOCOLS, RoundError, SigningPayload};
 use crate::shares::{ShareError, ShareName};
 use harness::{
-    Change, Protocol, Shares, Wire, change, combined, generate, honest, name, plan, session, sign,
-    successes, two_of_three,
+    Protocol, ShareChangeSpec, Shares, Wire, change, combined, generate, honest, name, plan,
+    session, sign, successes, two_of_three,
 };
 
 /// Two messages, each to be signed with a different child key.
@@ -63,18 +63,18 @@ fn a_key_signs_after_every_change_of_its_shares() {
             assert_signs(protocol, &first, &signers);
         }
 
-        let refresh = Change::refresh(1..=3);
+        let refresh = ShareChangeSpec::refresh(1..=3);
         let second = successes(change(protocol, 2, &first, &refresh, honest));
         assert_ne!(second[&1].public_key_package(), package);
         assert_signs(protocol, &second, &[2, 3]);
 
         // Participant 2 is replaced: the other two compute a share for its successor.
-        let replace = Change::refresh([1, 3]).joining(2, 2);
+        let replace = ShareChangeSpec::refresh([1, 3]).joining(2, 2);
         let third = successes(change(protocol, 2, &second, &replace, honest));
         assert_signs(protocol, &third, &[1, 2]);
 
         // Participant 3 lost its disk, and its secret scalar was restored from the backup.
-        let restore = Change { joining: Some(3), ..Change::refresh(1..=3) };
+        let restore = ShareChangeSpec { joining: Some(3), ..ShareChangeSpec::refresh(1..=3) };
         let fourth = successes(change(protocol, 2, &third, &restore, honest));
         assert_signs(protocol, &fourth, &[2, 3]);
 
@@ -94,10 +94,11 @@ fn a_key_signs_after_every_change_of_its_shares() {
 fn participants_can_be_added_and_removed() {
     for protocol in PROTOCOLS.iter().copied() {
         let first = two_of_three(protocol);
-        let more = Change::refresh(1..=3).joining(4, 2);
+        let more = ShareChangeSpec::refresh(1..=3).joining(4, 2);
         let second = successes(change(protocol, 2, &first, &more, honest));
         assert_signs(protocol, &second, &[1, 4]);
-        let third = successes(change(protocol, 2, &second, &Change::refresh(1..=3), honest));
+        let third =
+            successes(change(protocol, 2, &second, &ShareChangeSpec::refresh(1..=3), honest));
         assert_signs(protocol, &third, &[2, 3]);
         assert_eq!(third[&1].public_key(), first[&1].public_key());
     }
@@ -193,18 +194,18 @@ fn impossible_changes_of_shares_are_refused() {
         let old = two_of_three(protocol);
         let package = old[&1].public_key_package();
         let bytes = old[&1].to_bytes().unwrap();
-        let joins = |joining, helpers: [u16; 2]| Change {
+        let joins = |joining, helpers: [u16; 2]| ShareChangeSpec {
             joining: Some(joining),
             helpers: helpers.to_vec(),
-            ..Change::refresh(1..=3)
+            ..ShareChangeSpec::refresh(1..=3)
         };
-        let refused = |change: &Change, threshold, input| {
+        let refused = |change: &ShareChangeSpec, threshold, input| {
             protocol.start_ceremony(input, &change.plan(1, threshold)).is_err()
         };
-        let refresh = Change::refresh(1..=3);
+        let refresh = ShareChangeSpec::refresh(1..=3);
         assert!(refused(&refresh, 3, CeremonyInput::Share(&bytes)), "threshold changed");
-        assert!(refused(&Change::refresh([1]), 2, CeremonyInput::Share(&bytes)));
-        assert!(refused(&Change::refresh([2, 3]), 2, CeremonyInput::Share(&bytes)));
+        assert!(refused(&ShareChangeSpec::refresh([1]), 2, CeremonyInput::Share(&bytes)));
+        assert!(refused(&ShareChangeSpec::refresh([2, 3]), 2, CeremonyInput::Share(&bytes)));
         assert!(refused(&refresh, 2, CeremonyInput::Joining { public_key_package: &package }));
         for wrong in [joins(1, [2, 3]), joins(2, [1, 1]), joins(2, [1, 2]), joins(4, [1, 2])] {
             assert!(refused(&wrong, 2, CeremonyInput::Share(&bytes)), "{:?}", wrong.helpers);
@@ -304,11 +305,12 @@ fn a_sender_aborts_if_its_broadcast_was_altered() {
         assert_eq!(ended[&2].as_ref().err(), Some(&RoundError::OwnMessageAltered));
         assert_eq!(ended[&1].as_ref().err(), Some(&RoundError::Malformed(2)));
         let shares = two_of_three(protocol);
-        let ended = change(protocol, 2, &shares, &Change::refresh(1..=3), |round, wire| {
-            if round == 1 {
-                *wire.broadcasts.get_mut(&2).unwrap().last_mut().unwrap() ^= 1;
-            }
-        });
+        let ended =
+            change(protocol, 2, &shares, &ShareChangeSpec::refresh(1..=3), |round, wire| {
+                if round == 1 {
+                    *wire.broadcasts.get_mut(&2).unwrap().last_mut().unwrap() ^= 1;
+                }
+            });
         assert_eq!(ended[&2].as_ref().err(), Some(&RoundError::OwnMessageAltered));
         let blamed = ended.values().filter_map(|end| end.as_ref().err()?.culprit());
         assert!(blamed.collect::<BTreeSet<_>>().is_subset(&[2].into()));

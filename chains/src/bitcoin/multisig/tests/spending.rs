@@ -6,7 +6,7 @@ use crate::{
     MessageScheme as _,
     bitcoin::{
         Bitcoin, CoinSelection, Destination,
-        multisig::{CombineError, Output, OutputKind, PartialSignatures, UnsignedTx, build},
+        multisig::{CombineError, DecodedOutput, OutputKind, PartialSignatures, UnsignedTx, build},
         tests::{intent, sats},
     },
 };
@@ -157,7 +157,7 @@ fn a_built_transaction_decodes_to_its_payment_and_change() {
         let paid: Vec<_> = decoded.payments.iter().map(|payment| payment.amount.units()).collect();
         assert_eq!((paid, decoded.cost.units()), (vec![259_000], 1_000));
         let outputs = unsigned.outputs().unwrap();
-        let own = |output: &&Output| output.kind == OutputKind::Own(super::CHANGE);
+        let own = |output: &&DecodedOutput| output.kind == OutputKind::Own(super::CHANGE);
         assert_eq!(outputs.iter().filter(own).count(), 1);
         assert_eq!(outputs.len(), 2);
         assert!(unsigned.decode(&|_| None).is_err(), "foreign inputs must be refused");

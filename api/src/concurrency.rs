@@ -9,7 +9,7 @@ use std::{
 use ipnet::IpNet;
 use strongroom_domain::UserId;
 
-use crate::failure::Failure;
+use crate::failure::ApiError;
 
 /// The party whose quota a slot counts against.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -48,12 +48,12 @@ impl ConcurrencyLimiter {
     }
 
     /// Fails if all slots are taken.
-    pub(crate) fn require_free_slot(&self) -> Result<(), Failure> {
+    pub(crate) fn require_free_slot(&self) -> Result<(), ApiError> {
         self.require(&self.taken())
     }
 
     /// Fails if all slots are taken, or if the owner has a quarter of them.
-    pub(crate) fn take(&self, owner: SlotOwner) -> Result<Slot, Failure> {
+    pub(crate) fn take(&self, owner: SlotOwner) -> Result<Slot, ApiError> {
         let mut taken = self.taken();
         self.require(&taken)?;
         self.add(&mut taken, owner)
@@ -61,21 +61,21 @@ impl ConcurrencyLimiter {
 
     /// Fails only if the owner has a quarter of the slots. Even if all are taken, users must be
     /// able to stop transfers.
-    pub(crate) fn take_with_priority(&self, owner: SlotOwner) -> Result<Slot, Failure> {
+    pub(crate) fn take_with_priority(&self, owner: SlotOwner) -> Result<Slot, ApiError> {
         self.add(&mut self.taken(), owner)
     }
 
-    fn require(&self, taken: &Taken) -> Result<(), Failure> {
+    fn require(&self, taken: &Taken) -> Result<(), ApiError> {
         if taken.total < self.0.count {
             return Ok(());
         }
-        Err(Failure::Unavailable(self.0.full_error.to_owned()))
+        Err(ApiError::Unavailable(self.0.full_error.to_owned()))
     }
 
-    fn add(&self, taken: &mut Taken, owner: SlotOwner) -> Result<Slot, Failure> {
+    fn add(&self, taken: &mut Taken, owner: SlotOwner) -> Result<Slot, ApiError> {
         let own = taken.by_owner.entry(owner).or_default();
         if *own >= (self.0.count / 4).max(1) {
-            return Err(Failure::TooMany);
+            return Err(ApiError::TooMany);
         }
         *own = own.saturating_add(1);
         taken.total = taken.total.saturating_add(1);
@@ -115,7 +115,7 @@ mod tests {
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
         let held = [limiter.take(first), limiter.take(first)];
-        assert!(matches!(limiter.take(first), Err(Failure::TooMany)));
+        assert!(matches!(limiter.take(first), Err(ApiError::TooMany)));
         assert!(limiter.take(second).is_ok());
         drop(held);
         assert!(limiter.take(first).is_ok());
@@ -127,9 +127,9 @@ mod tests {
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
         let held = limiter.take(first);
-        assert!(matches!(limiter.take(second), Err(Failure::Unavailable(_))));
+        assert!(matches!(limiter.take(second), Err(ApiError::Unavailable(_))));
         assert!(limiter.take_with_priority(second).is_ok());
-        assert!(matches!(limiter.take_with_priority(first), Err(Failure::TooMany)));
+        assert!(matches!(limiter.take_with_priority(first), Err(ApiError::TooMany)));
         drop(held);
         assert!(limiter.take(second).is_ok());
     }

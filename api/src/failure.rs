@@ -11,7 +11,7 @@ use strongroom_service::state::StateError;
 use strongroom_store::ReadError;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Failure {
+pub enum ApiError {
     /// Refused: a rule forbids it.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -81,7 +81,7 @@ pub enum Failure {
     Corrupt(String),
 }
 
-impl Failure {
+impl ApiError {
     /// Returns the refusal, if a business rule caused the failure.
     pub const fn refusal(&self) -> Option<&Refusal> {
         let (Self::Refused(refusal)
@@ -151,7 +151,7 @@ pub enum SignatureError {
     Unauthorized,
 }
 
-impl From<CommandError> for Failure {
+impl From<CommandError> for ApiError {
     fn from(error: CommandError) -> Self {
         match error {
             CommandError::Refused(refusal) => Self::Refused(refusal),
@@ -163,13 +163,13 @@ impl From<CommandError> for Failure {
     }
 }
 
-impl From<ReadError> for Failure {
+impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         CommandError::from(error).into()
     }
 }
 
-impl From<QueryError> for Failure {
+impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
         let reason = error.to_string();
         match error {
@@ -180,13 +180,13 @@ impl From<QueryError> for Failure {
     }
 }
 
-impl From<Behind> for Failure {
+impl From<Behind> for ApiError {
     fn from(behind: Behind) -> Self {
         Self::Unavailable(behind.to_string())
     }
 }
 
-impl From<PolicyAddressError> for Failure {
+impl From<PolicyAddressError> for ApiError {
     fn from(error: PolicyAddressError) -> Self {
         match error {
             PolicyAddressError::Invalid(reason) => Self::Address(reason),
@@ -195,7 +195,7 @@ impl From<PolicyAddressError> for Failure {
     }
 }
 
-impl From<StateError> for Failure {
+impl From<StateError> for ApiError {
     fn from(error: StateError) -> Self {
         // Only the operator needs to know what is wrong.
         tracing::error!(%error, "the server's state can't be used");

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use askama::Template;
 use sha2::{Digest as _, Sha256};
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     names::UserNames,
     rest::{Id, Problem},
 };
@@ -290,7 +290,7 @@ const MAX_EARLIER: u32 = 6;
 async fn earlier_payments(
     context: &PageContext,
     proposal: &Row,
-) -> Result<Option<Vec<Row>>, Failure> {
+) -> Result<Option<Vec<Row>>, ApiError> {
     let client = proposal.text("client");
     if client.is_empty() || !context.may("read_transfers") {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! `/approvals/bulk`: a user chooses transfers and book transfers, reads their approval message, and signs it once.
 
 use askama::Template;
-use strongroom_api::{application::views::BulkApprovalMessage, failure::Failure, rest::Problem};
+use strongroom_api::{application::views::BulkApprovalMessage, failure::ApiError, rest::Problem};
 use strongroom_domain::{ProposalId, TextError, can_bulk_approve};
 use strongroom_projections::Row;
 
@@ -60,7 +60,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let parameters: Vec<(String, String)> = context.query()?;
     let ids = parameters.iter().filter(|(name, _)| name == "proposal").map(|(_, id)| id.parse());
     let ids: Result<Vec<ProposalId>, TextError> = ids.collect();
-    let mut ids = ids.map_err(|error| Failure::Malformed(error.to_string()))?;
+    let mut ids = ids.map_err(|error| ApiError::Malformed(error.to_string()))?;
     let offered = offered(&context);
     // The browser signs only for ticked boxes, so the text must list no proposal that has none. Those that can't be
     // approved stay, so that the page says why.

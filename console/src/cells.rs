@@ -1,6 +1,6 @@
 //! Writes the cells of a projection's row, so that a template can show rows as they are. A corrupt cell stops the page.
 
-use strongroom_api::failure::Failure;
+use strongroom_api::failure::ApiError;
 use strongroom_domain::{Amount, Timestamp};
 use strongroom_projections::Row;
 
@@ -16,7 +16,7 @@ use crate::{
 
 impl PageContext {
     /// A time for lists. Empty if the row has none there.
-    pub(super) fn ago(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+    pub(super) fn ago(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         let time: Option<Timestamp> = row.read(column)?;
         Ok(time.map_or_else(|| plain(""), |time| ago(time, self.now)))
     }
@@ -27,12 +27,12 @@ impl PageContext {
     }
 
     /// A time for sentences.
-    pub(super) fn time(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+    pub(super) fn time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(time(row.read(column)?, self.now))
     }
 
     /// A time with seconds.
-    pub(super) fn exact_time(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+    pub(super) fn exact_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(exact_time(row.read(column)?, self.now))
     }
 
@@ -47,22 +47,22 @@ impl PageContext {
     }
 
     /// An amount of the row's asset, rounded down for lists.
-    pub(super) fn list_amount(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+    pub(super) fn list_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(list_amount(&self.tokens, row.read(column)?, row.read("asset")?))
     }
 
     /// An exact amount of the row's asset.
-    pub(super) fn full_amount(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+    pub(super) fn full_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(full_amount(&self.tokens, row.read(column)?, row.read("asset")?))
     }
 
     /// The current value of an amount of the row's asset, or `no price`.
-    pub(super) fn current_value(&self, row: &Row, column: &str) -> Result<String, Failure> {
+    pub(super) fn current_value(&self, row: &Row, column: &str) -> Result<String, ApiError> {
         Ok(self.value(row.read(column)?, row.read("asset")?))
     }
 
     /// The asset of a withdrawal, and the current value of its amount.
-    pub(super) fn asset_and_value(&self, row: &Row) -> Result<String, Failure> {
+    pub(super) fn asset_and_value(&self, row: &Row) -> Result<String, ApiError> {
         Ok(asset_and_value(self, row.read("amount")?, row.read("asset")?))
     }
 
@@ -73,12 +73,12 @@ impl PageContext {
 }
 
 /// The name of the row's asset.
-pub(super) fn asset(row: &Row) -> Result<String, Failure> {
+pub(super) fn asset(row: &Row) -> Result<String, ApiError> {
     Ok(asset_name(row.read("asset")?))
 }
 
 /// The name of the row's network.
-pub(super) fn network(row: &Row) -> Result<String, Failure> {
+pub(super) fn network(row: &Row) -> Result<String, ApiError> {
     Ok(network_name(row.read("network")?))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use strongroom_api::failure::Failure;
+use strongroom_api::failure::ApiError;
 use strongroom_domain::{Amount, Asset, Date};
 use strongroom_projections::{DAILY_BALANCES, Filter};
 
@@ -33,7 +33,7 @@ struct Chart {
 pub(super) async fn chart(
     context: &PageContext,
     assets: &BTreeSet<Asset>,
-) -> Result<Option<Markup>, Failure> {
+) -> Result<Option<Markup>, ApiError> {
     let Some(first_asset) = assets.first().copied() else { return Ok(None) };
     let mut priced: Vec<_> = assets.iter().copied().collect();
     priced.retain(|asset| context.valuation(Amount::ZERO, *asset).is_some());
@@ -64,7 +64,7 @@ pub(super) async fn chart(
 }
 
 /// Reads what was held at the end of each day, oldest first.
-async fn daily_amounts(context: &PageContext, asset: Asset) -> Result<Vec<Amount>, Failure> {
+async fn daily_amounts(context: &PageContext, asset: Asset) -> Result<Vec<Amount>, ApiError> {
     let rows = context.newest(&DAILY_BALANCES, Filter::equals("asset", asset), DAYS + 1).await?;
     let mut booked = Vec::new();
     for row in &rows {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use askama::Template;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -105,7 +105,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
 pub(super) async fn accounts(
     context: &PageContext,
     client: ClientId,
-) -> Result<(Vec<Row>, bool), Failure> {
+) -> Result<(Vec<Row>, bool), ApiError> {
     let filter = Filter::equals("client", client);
     let range = RowRange::oldest(MAX_ACCOUNTS);
     let (rows, next) = context.application.rows(&context.caller, &ACCOUNTS, filter, range).await?;
@@ -113,7 +113,7 @@ pub(super) async fn accounts(
 }
 
 /// The client's newest withdrawals and deposits, as far as the user may read them.
-async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, Failure> {
+async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, ApiError> {
     let id = client.to_string();
     let limit = MAX_MOVEMENTS.into();
     let mut rows = context.readable(&TRANSFERS, Filter::equals("client", &id), limit).await?;
@@ -127,7 +127,7 @@ async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, 
 }
 
 /// The newest block comes first, so that a user sees the address that they have just created.
-async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<AddressBlock>, Failure> {
+async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<AddressBlock>, ApiError> {
     let mut blocks = Vec::new();
     for account in accounts {
         let asset: Asset = account.read("asset")?;
@@ -144,7 +144,7 @@ async fn address_block(
     context: &PageContext,
     account: &Row,
     native_asset: Asset,
-) -> Result<AddressBlock, Failure> {
+) -> Result<AddressBlock, ApiError> {
     let network = native_asset.network();
     let filter = Filter::equals("account", account.text("account"));
     let newest = context.newest(&ADDRESSES, filter, 1).await?.pop();

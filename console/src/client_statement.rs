@@ -3,7 +3,7 @@
 use askama::Template;
 use serde::Deserialize;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{Amount, Asset, ClientId, Date, Timestamp};
@@ -126,7 +126,7 @@ async fn account_section(
     account: &Row,
     days: StatementDays,
     max_postings: u32,
-) -> Result<AccountSection, Failure> {
+) -> Result<AccountSection, ApiError> {
     let asset: Asset = account.read("asset")?;
     let scope = StatementScope {
         account: account.read("account")?,
@@ -136,7 +136,7 @@ async fn account_section(
     let range = RowRange::oldest(max_postings.max(1));
     let statement = context.application.account_statement(&context.caller, scope, range).await?;
     let corrupt =
-        |_| Failure::Corrupt(format!("a balance of account {} is corrupt", scope.account));
+        |_| ApiError::Corrupt(format!("a balance of account {} is corrupt", scope.account));
     let opening: Amount = statement.opening.parse().map_err(corrupt)?;
     let closing: Amount = statement.closing.parse().map_err(corrupt)?;
     let decimals = context.tokens.decimals(asset);
@@ -173,7 +173,7 @@ fn posting_lines(
     context: &PageContext,
     posting: &Row,
     decimals: Option<u8>,
-) -> Result<Vec<PostingLine>, Failure> {
+) -> Result<Vec<PostingLine>, ApiError> {
     let path = match (posting.text("transaction"), posting.text("deposit")) {
         ("", "") => None,
         ("", deposit) => Some(format!("/deposits/{deposit}")),

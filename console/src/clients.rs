@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Amount, Asset, Timestamp};
 use strongroom_projections::{CLIENTS, Filter, Row, TRANSFERS};
 
@@ -83,13 +83,13 @@ fn totals(context: &PageContext) -> AllClients {
 }
 
 /// The balances in a client's row, the most valuable first.
-pub(super) fn balances(context: &PageContext, row: &Row) -> Result<Vec<(Asset, Amount)>, Failure> {
+pub(super) fn balances(context: &PageContext, row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
     let mut balances: Vec<(Asset, Amount)> = row.read("totals")?;
     balances.sort_by_cached_key(|(asset, amount)| Reverse(context.valuation(*amount, *asset)));
     Ok(balances)
 }
 
-async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, Failure> {
+async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, ApiError> {
     let balances = balances(context, row)?;
     let amounts = balances.iter().map(|(asset, sum)| list_amount(&context.tokens, *sum, *asset));
     let of_client = Filter::equals("client", row.text("client"));
@@ -106,7 +106,7 @@ async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, Failu
 }
 
 /// Says what compliance has decided about a client. If the policy requires no decision, all clients are active.
-pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, Failure> {
+pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, ApiError> {
     let review_by: Option<Timestamp> = client.read("review_by")?;
     let needs_decision =
         context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));

@@ -5,7 +5,7 @@
 
 use askama::Template;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_projections::{
@@ -28,7 +28,7 @@ struct Compliance<'a> {
     /// The sentence that says whether client assets are covered.
     coverage: Markup,
     /// The results of the controls, or why they are missing.
-    report: Result<&'a EvidenceReport, &'a Failure>,
+    report: Result<&'a EvidenceReport, &'a ApiError>,
     /// The newest proof of reserves.
     proof: Option<Row>,
 }
@@ -99,7 +99,7 @@ pub(super) fn exceptions(checked: &CheckedControl, limit: usize) -> Vec<Exceptio
 pub(super) async fn control(context: PageContext, Id(id): Id<String>) -> Result<Page, Problem> {
     let report = context.application.controls()?;
     let checked = report.controls.iter().find(|checked| checked.control.id == id);
-    let checked = checked.ok_or(Failure::NotFound { what: "control", id })?;
+    let checked = checked.ok_or(ApiError::NotFound { what: "control", id })?;
     let since = time(report.period.from, context.now);
     let exceptions = exceptions(checked, MAX_EXCEPTIONS);
     let page = ControlPage { context: &context, checked, since, exceptions };

@@ -1,6 +1,6 @@
 //! The events of the last 24 hours, for `/security`.
 
-use strongroom_api::failure::Failure;
+use strongroom_api::failure::ApiError;
 use strongroom_domain::Timestamp;
 use strongroom_projections::{FREEZES, Filter, OFFLINE_SESSIONS, POLICIES, Row};
 
@@ -55,7 +55,7 @@ pub(super) async fn day(
     context: &PageContext,
     refusals: &[Row],
     signers: &[Row],
-) -> Result<Vec<DayEvent>, Failure> {
+) -> Result<Vec<DayEvent>, ApiError> {
     let mut events = Vec::new();
     for row in refusals {
         let what = format!("{} refused to sign", signer_name(row, "signer_label"));

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{Asset, DepositId, Stream};
@@ -65,7 +65,11 @@ fn progress(state: &str) -> &'static str {
 }
 
 /// Users who may not read the log see only the first step, which the deposit's row has.
-async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<Vec<Step>, Failure> {
+async fn past_steps(
+    context: &PageContext,
+    id: DepositId,
+    row: &Row,
+) -> Result<Vec<Step>, ApiError> {
     let asset: Asset = row.read("asset")?;
     let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");
     if row.text("origin") != "discrepancy" {

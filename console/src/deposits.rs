@@ -1,7 +1,7 @@
 //! `/deposits`: payments to our addresses, and whether clients have them yet.
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
     Amount, Asset, ScreeningStatus,
     screening::{Party, ScreeningSubject},
@@ -65,7 +65,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Deposits", &Deposits { context: &context, pending, listing })
 }
 
-async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
+async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
     let mut pending = PendingDeposits::default();
     let mut amounts: Vec<(Asset, Amount)> = Vec::new();
     for state_name in ["confirming", "pending_screening"] {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
     Address, Amount, Asset, Network,
     governance::ActiveGovernance,
@@ -85,7 +85,7 @@ fn line<'a>(
     context: &PageContext,
     governance: Option<&ActiveGovernance>,
     row: &'a Row,
-) -> Result<DestinationLine<'a>, Failure> {
+) -> Result<DestinationLine<'a>, ApiError> {
     let paid: BTreeMap<Asset, Amount> = row.read("paid")?;
     let paid = paid.into_iter().map(|(asset, sum)| list_amount(&context.tokens, sum, asset));
     let mut line = DestinationLine {

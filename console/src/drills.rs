@@ -1,7 +1,7 @@
 //! `/security/drills`: the backups of key shares, and when officers last tested them.
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_projections::{KEYS, Row};
 
 use crate::{
@@ -59,6 +59,6 @@ fn backup_state(backup: Option<&Row>) -> Markup {
 }
 
 /// Making a backup counts as its first test.
-fn last_test(context: &PageContext, backup: &Row) -> Result<Markup, Failure> {
+fn last_test(context: &PageContext, backup: &Row) -> Result<Markup, ApiError> {
     context.time(backup, if backup.get("drilled_at").is_null() { "taken_at" } else { "drilled_at" })
 }

@@ -41,7 +41,7 @@ pub(super) fn markup(template: &impl Template) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_api::failure::Failure;
+    use strongroom_api::failure::ApiError;
 
     use super::{Template, markup};
 
@@ -61,12 +61,12 @@ mod tests {
     #[derive(Template)]
     #[template(ext = "html", source = "<p>{{ cell.clone()? }}")]
     struct ShownCell {
-        cell: Result<u8, Failure>,
+        cell: Result<u8, ApiError>,
     }
 
     #[test]
     fn a_part_that_fails_says_why() {
-        let shown = markup(&ShownCell { cell: Err(Failure::Corrupt("<corrupt>".to_owned())) }).0;
+        let shown = markup(&ShownCell { cell: Err(ApiError::Corrupt("<corrupt>".to_owned())) }).0;
         assert!(shown.contains("can’t be shown") && shown.contains("&lt;corrupt&gt;"), "{shown}");
     }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use strongroom_api::{
     application::{Application, ReasonPresenter},
     caller::Caller,
-    failure::Failure,
+    failure::ApiError,
     names::UserNames,
     rest::{Problem, ServerAddress, Shared},
 };
@@ -127,7 +127,7 @@ impl PageContext {
     /// Whether the user may do this, perhaps after a step-up.
     pub(super) fn may(&self, operation: &str) -> bool {
         let allowed = self.application.authorization().require(&self.caller, operation);
-        matches!(allowed, Ok(()) | Err(Failure::StepUpNeeded))
+        matches!(allowed, Ok(()) | Err(ApiError::StepUpNeeded))
     }
 
     pub(super) fn is_officer(&self) -> bool {
@@ -149,16 +149,16 @@ impl PageContext {
     }
 
     /// Explains a failure that a page shows inline, rather than as an error page.
-    pub(super) fn explain(&self, failure: &Failure) -> String {
+    pub(super) fn explain(&self, failure: &ApiError) -> String {
         failure
             .refusal()
             .map_or_else(|| failure.to_string(), |refusal| self.presenter.message(&refusal.reason))
     }
 
     /// Reads the parameters of the URL.
-    pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+    pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let query = Query::try_from_uri(&self.uri);
-        let Query(parameters) = query.map_err(|error| Failure::Malformed(error.body_text()))?;
+        let Query(parameters) = query.map_err(|error| ApiError::Malformed(error.body_text()))?;
         Ok(parameters)
     }
 
@@ -182,7 +182,7 @@ impl PageContext {
         title: impl Into<String>,
         main: &impl Template,
     ) -> Result<Page, Problem> {
-        let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
+        let main = Safe(main.render().map_err(|error| ApiError::Corrupt(error.to_string()))?);
         let alerts = if self.may("read_alerts") { self.application.alert_count() } else { 0 };
         let head = self.application.log_head().position;
         // The numbers of things that wait for the user, and for any user.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use strongroom_api::failure::Failure;
+use strongroom_api::failure::ApiError;
 use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::LabelTarget, proposal::Unfreeze};
 use strongroom_projections::{Filter, KEYS, Row};
 
@@ -38,7 +38,7 @@ pub(super) async fn stopped(
     context: &PageContext,
     freezes: &[Row],
     signers: &[Row],
-) -> Result<Vec<Stopped>, Failure> {
+) -> Result<Vec<Stopped>, ApiError> {
     let keys = readable_rows(context, &KEYS, Filter::equals("state", "quarantined")).await?;
     let mut stopped = Vec::new();
     for row in freezes {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use strongroom_api::{application::views::LimitUsed, failure::Failure};
+use strongroom_api::{application::views::LimitUsed, failure::ApiError};
 use strongroom_domain::{Amount, Asset, ClientId, Tokens};
 
 use crate::{
@@ -50,7 +50,7 @@ const MAX_LINES: usize = 10;
 const NEARLY_FULL: u128 = 900;
 
 impl Line {
-    fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, Failure> {
+    fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, ApiError> {
         let counted_id = limit.subject.as_deref().unwrap_or_default();
         let whose = match (limit.per.as_str(), &limit.label) {
             ("all", _) => "All withdrawals".to_owned(),
@@ -61,9 +61,9 @@ impl Line {
         Self::read(&context.tokens, limit, whose)
     }
 
-    fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Result<Self, Failure> {
+    fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Result<Self, ApiError> {
         let corrupt =
-            |_| Failure::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
+            |_| ApiError::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
         let used: Amount = limit.used.parse().map_err(corrupt)?;
         let most: Amount = limit.max.parse().map_err(corrupt)?;
         let shown = |amount| quantity(tokens, amount, &limit.unit);
@@ -103,7 +103,7 @@ fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
 pub(super) fn limits(
     context: &PageContext,
     client: Option<ClientId>,
-) -> Result<Option<Markup>, Failure> {
+) -> Result<Option<Markup>, ApiError> {
     if !context.may("read_limits") {
         return Ok(None);
     }

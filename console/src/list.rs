@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt::Display};
 
 use askama::Template;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     projections::{ENDPOINTS, Endpoint},
     rest::{Next, Problem, encoded, read_query},
 };
@@ -134,11 +134,12 @@ fn parameter<'a>(parameters: &'a [(String, String)], name: &str) -> Option<&'a s
 }
 
 /// Finds the API's route for a projection.
-pub(super) fn endpoint(projection: &'static Projection) -> Result<&'static Endpoint, Failure> {
+pub(super) fn endpoint(projection: &'static Projection) -> Result<&'static Endpoint, ApiError> {
     let endpoint = ENDPOINTS
         .iter()
         .find(|endpoint| endpoint.projection.name == projection.name && !endpoint.newest);
-    endpoint.ok_or_else(|| Failure::NotFound { what: "projection", id: projection.name.to_owned() })
+    endpoint
+        .ok_or_else(|| ApiError::NotFound { what: "projection", id: projection.name.to_owned() })
 }
 
 impl PageContext {
@@ -229,7 +230,7 @@ impl PageContext {
     pub(super) async fn named(
         &self,
         projection: &'static Projection,
-    ) -> Result<Vec<Named>, Failure> {
+    ) -> Result<Vec<Named>, ApiError> {
         self.named_where(projection, Filter::default()).await
     }
 
@@ -238,7 +239,7 @@ impl PageContext {
         &self,
         projection: &'static Projection,
         filter: Filter,
-    ) -> Result<Vec<Named>, Failure> {
+    ) -> Result<Vec<Named>, ApiError> {
         let rows = self.readable(projection, filter, MAX_NAMES).await?;
         let named = |row: &Row| {
             let id = row.text(projection.row).to_owned();
@@ -256,7 +257,7 @@ impl PageContext {
         &self,
         projection: &'static Projection,
         key: impl Display,
-    ) -> Result<Row, Failure> {
+    ) -> Result<Row, ApiError> {
         self.application.row(&self.caller, projection, key).await
     }
 
@@ -266,7 +267,7 @@ impl PageContext {
         projection: &'static Projection,
         filter: Filter,
         limit: u32,
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<Vec<Row>, ApiError> {
         if !self.may(endpoint(projection)?.action) {
             return Ok(Vec::new());
         }
@@ -279,7 +280,7 @@ impl PageContext {
         projection: &'static Projection,
         filter: Filter,
         limit: u32,
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<Vec<Row>, ApiError> {
         let range = RowRange::newest(limit);
         let (rows, _next) = self.application.rows(&self.caller, projection, filter, range).await?;
         Ok(rows)
@@ -334,12 +335,12 @@ fn period_bounds(period: &str, now: Timestamp) -> Option<(Date, Date)> {
 fn api_parameters(
     chosen: &[(String, String)],
     now: Timestamp,
-) -> Result<Vec<(String, String)>, Failure> {
+) -> Result<Vec<(String, String)>, ApiError> {
     let mut parameters = Vec::new();
     for (name, value) in chosen {
         if name == "period" {
             let (since, until) = period_bounds(value, now).ok_or_else(|| {
-                Failure::Malformed(format!(
+                ApiError::Malformed(format!(
                     "period can't be `{value}`: use days, or a month like 2026-11"
                 ))
             })?;

@@ -5,7 +5,7 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_projections::{Filter, KEYS, PROPOSALS, Row, SIGNERS};
 
@@ -85,7 +85,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     Ok(context.page("New wallet", &page)?.narrow())
 }
 
-async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<SpareKey>, Failure> {
+async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<SpareKey>, ApiError> {
     if !context.may("read_keys") || !context.may("read_proposals") {
         return Ok(None);
     }
@@ -113,7 +113,7 @@ fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress 
 }
 
 /// The signers that can hold a share, by their names.
-async fn signer_choices(context: &PageContext) -> Result<Vec<Row>, Failure> {
+async fn signer_choices(context: &PageContext) -> Result<Vec<Row>, ApiError> {
     let mut rows = context.readable(&SIGNERS, Filter::default(), MAX_ROWS).await?;
     rows.retain(|row| {
         let is_set = |column: &str| row.get(column).as_bool() == Some(true);

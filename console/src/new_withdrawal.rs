@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
     Amount, Asset, ClientId, Date, Network, UserId,
@@ -178,7 +178,7 @@ async fn read_candidates(
     context: &PageContext,
     offered: &[Named],
     text: &str,
-) -> Result<Vec<Named>, Failure> {
+) -> Result<Vec<Named>, ApiError> {
     if text.is_empty() || offered.iter().any(|client| client.name == text) {
         return Ok(offered.to_vec());
     }
@@ -226,7 +226,7 @@ async fn read_payer(
     context: &PageContext,
     form: &mut FormValues,
     client: &str,
-) -> Result<Option<Payer>, Failure> {
+) -> Result<Option<Payer>, ApiError> {
     let accounts = context.newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
     let chosen = accounts.iter().find(|account| account.text("account") == form.account);
     // The user must not pay the destination that was chosen for the previous client.
@@ -276,7 +276,7 @@ async fn read_payer(
 }
 
 /// Reads the wallets that can hold the asset.
-async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, Failure> {
+async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, ApiError> {
     let mut wallets = Vec::new();
     for network in Network::ALL {
         if network.holds(asset) {
@@ -287,7 +287,7 @@ async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, F
     Ok(wallets)
 }
 
-fn account_option(context: &PageContext, account: &Row) -> Result<Choice, Failure> {
+fn account_option(context: &PageContext, account: &Row) -> Result<Choice, ApiError> {
     let asset: Asset = account.read("asset")?;
     let available = amount_text(&context.tokens, account.read("available")?, asset);
     let words = match account.text("label") {
@@ -297,7 +297,7 @@ fn account_option(context: &PageContext, account: &Row) -> Result<Choice, Failur
     Ok(Choice::new(account.text("account"), &words))
 }
 
-fn wallet_option(wallet: &Row) -> Result<Choice, Failure> {
+fn wallet_option(wallet: &Row) -> Result<Choice, ApiError> {
     let id = wallet.text("wallet");
     let name = match wallet.text("label") {
         "" => format!("Wallet …{}", short_id(id)),
@@ -324,7 +324,7 @@ async fn check_form(
     form: &FormValues,
     payer: &Payer,
     mistakes: &mut FormMistakes,
-) -> Result<Option<Preview>, Failure> {
+) -> Result<Option<Preview>, ApiError> {
     let asset = payer.asset;
     let amount = read_amount(context, &form.amount, asset, &mut mistakes.amount);
     let fee_asset = asset.network().native_asset();
@@ -353,8 +353,8 @@ async fn check_form(
     // A refusal is a response for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {
         Ok(preview) => return Ok(Some(preview)),
-        Err(failure @ Failure::Corrupt(_)) => return Err(failure),
-        Err(Failure::Address(reason)) => mistakes.address = reason,
+        Err(failure @ ApiError::Corrupt(_)) => return Err(failure),
+        Err(ApiError::Address(reason)) => mistakes.address = reason,
         Err(failure) => mistakes.request = context.explain(&failure),
     }
     Ok(None)
@@ -404,9 +404,9 @@ async fn preview_withdrawal(
     context: &PageContext,
     mut body: Value,
     call: Option<&Call>,
-) -> Result<Preview, Failure> {
+) -> Result<Preview, ApiError> {
     let request: RequestTransaction = serde_json::from_value(body.clone())
-        .map_err(|error| Failure::Malformed(error.to_string()))?;
+        .map_err(|error| ApiError::Malformed(error.to_string()))?;
     let response = context.application.preview_transfer(&context.caller, request.clone()).await?;
     // The request names the max fee that the user has read, even if fees change meanwhile.
     if let Some(max_fee) = body.get_mut("max_fee") {

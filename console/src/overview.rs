@@ -6,7 +6,7 @@ use std::{
 };
 
 use askama::Template;
-use strongroom_api::{application::views::TrialBalance, failure::Failure, rest::Problem};
+use strongroom_api::{application::views::TrialBalance, failure::ApiError, rest::Problem};
 use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget};
 use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 
@@ -193,7 +193,7 @@ fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
     }
 }
 
-fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
+fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
     let proposals = context.proposals_awaiting_vote();
     let note = match proposals.iter().min_by_key(|proposal| proposal.position()) {
         Some(oldest) => joined(&[
@@ -206,7 +206,7 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
     Ok(counted("For you to approve", context.awaiting_vote.len(), Tone::Waits, note))
 }
 
-async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
+async fn deposits_figure(context: &PageContext) -> Result<Figure, ApiError> {
     let rows = context
         .newest(&DEPOSITS, Filter::equals("state", "pending_screening"), MAX_COUNTED)
         .await?;
@@ -224,7 +224,7 @@ async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
     Ok(figure)
 }
 
-fn freezes_figure(context: &PageContext, freezes: &[Row]) -> Result<Figure, Failure> {
+fn freezes_figure(context: &PageContext, freezes: &[Row]) -> Result<Figure, ApiError> {
     let note = match freezes.first() {
         Some(newest) => joined(&[
             link("/security", "See why"),
@@ -306,11 +306,11 @@ pub(super) struct AssetTotals {
 }
 
 impl AssetTotals {
-    fn read(balance: &TrialBalance) -> Result<Self, Failure> {
-        let corrupt = || Failure::Corrupt(format!("the balance of {} is corrupt", balance.asset));
+    fn read(balance: &TrialBalance) -> Result<Self, ApiError> {
+        let corrupt = || ApiError::Corrupt(format!("the balance of {} is corrupt", balance.asset));
         let read = |text: &str| text.parse::<Amount>().map_err(|_| corrupt());
         let subtract = |more: &str, less: &str| {
-            Ok::<_, Failure>(read(more)?.checked_sub(read(less)?).unwrap_or(Amount::ZERO))
+            Ok::<_, ApiError>(read(more)?.checked_sub(read(less)?).unwrap_or(Amount::ZERO))
         };
         Ok(Self {
             asset: balance.asset.parse().map_err(|_| corrupt())?,
@@ -354,7 +354,7 @@ impl AssetTotals {
     }
 }
 
-pub(super) async fn asset_totals(context: &PageContext) -> Result<Vec<AssetTotals>, Failure> {
+pub(super) async fn asset_totals(context: &PageContext) -> Result<Vec<AssetTotals>, ApiError> {
     context.application.balances().await?.iter().map(AssetTotals::read).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use serde_json::Value;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
     Timestamp, approval_message::policy_facts, governance::ActiveGovernance, policy::Policy,
     proposal::Subject,
@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
     let row_in_force = recent.iter().find(|row| *row.get("version") == policy.version);
     let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
-    let since = since.transpose().map_err(Failure::from)?;
+    let since = since.transpose().map_err(ApiError::from)?;
     let mut rows = undecided_changes(&context).await?;
     let waiting = rows.iter().filter(|row| is_based_on(row, &policy)).count();
     let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= MAX_PROPOSALS);
@@ -100,7 +100,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Policy", &page)
 }
 
-pub(super) fn governance(context: &PageContext) -> Result<ActiveGovernance, Failure> {
+pub(super) fn governance(context: &PageContext) -> Result<ActiveGovernance, ApiError> {
     Ok(context.state(|state| state.governance.in_force().cloned())?)
 }
 
@@ -134,7 +134,7 @@ pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
 }
 
 /// The proposed policies that wait for their delay or for approvals. Empty if the user may not read proposals.
-pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, Failure> {
+pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, ApiError> {
     let mut rows = Vec::new();
     for state_name in ["approved", "open"] {
         let mut filter = Filter::equals("kind", "policy_change");
@@ -146,7 +146,7 @@ pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>,
 
 /// The changes whose approvals became void since then. They are shown, so that no user assumes that
 /// they are in force.
-async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, Failure> {
+async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, ApiError> {
     let filter = Filter::equals("kind", "policy_change");
     let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
     rows.retain(|row| {
@@ -160,7 +160,7 @@ async fn proposed_policy<'a>(
     context: &PageContext,
     row: &'a Row,
     in_force: &Policy,
-) -> Result<ProposedPolicy<'a>, Failure> {
+) -> Result<ProposedPolicy<'a>, ApiError> {
     let (title, progress) = match row.text("state") {
         "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&approval_count(row))),
         "approved" if is_based_on(row, in_force) => {
@@ -195,7 +195,7 @@ struct OvertakenChange<'a> {
 pub(crate) async fn proposal_differences(
     context: &PageContext,
     proposal: &Row,
-) -> Result<Markup, Failure> {
+) -> Result<Markup, ApiError> {
     if proposal.text("kind") != "policy_change" || !context.may("read_policy") {
         return Ok(plain(""));
     }
@@ -222,7 +222,7 @@ pub(crate) async fn proposal_differences(
 fn enacted_policies<'a>(
     context: &PageContext,
     recent: &'a [Row],
-) -> Result<Vec<(&'a Row, Markup)>, Failure> {
+) -> Result<Vec<(&'a Row, Markup)>, ApiError> {
     let mut enacted = Vec::new();
     for (row, previous_row) in recent.iter().zip(recent.iter().skip(1)) {
         let policy: Policy = row.read("policy")?;

@@ -5,7 +5,7 @@
 use askama::Template;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_chains::canonicalize;
 use strongroom_domain::{
     Address, Network,
@@ -117,7 +117,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 /// The earlier edits, and then that of the form which was sent.
-fn requested_edits(context: &PageContext) -> Result<Vec<PolicyEdit>, Failure> {
+fn requested_edits(context: &PageContext) -> Result<Vec<PolicyEdit>, ApiError> {
     let EarlierEdits { earlier } = context.query()?;
     let list = if earlier.is_empty() { "[]" } else { earlier.as_str() };
     let mut edits: Vec<PolicyEdit> = serde_json::from_str(list)
@@ -130,8 +130,8 @@ fn requested_edits(context: &PageContext) -> Result<Vec<PolicyEdit>, Failure> {
     Ok(edits)
 }
 
-fn malformed(reason: impl Into<String>) -> Failure {
-    Failure::Malformed(reason.into())
+fn malformed(reason: impl Into<String>) -> ApiError {
+    ApiError::Malformed(reason.into())
 }
 
 /// Returns the policy after the edit, checked as the API checks it when it is proposed.
@@ -139,7 +139,7 @@ fn edited(
     governance: &ActiveGovernance,
     policy: &Policy,
     edit: &PolicyEdit,
-) -> Result<Policy, Failure> {
+) -> Result<Policy, ApiError> {
     let mut next = policy.clone();
     match edit {
         PolicyEdit::SetValue { setting, value } => {
@@ -154,7 +154,7 @@ fn edited(
             let label = Label::try_from(name.trim().to_owned());
             let label = label.map_err(|error| malformed(error.to_string()))?;
             let address = address.trim().parse::<Address>();
-            let address = address.map_err(|error| Failure::Address(error.to_string()))?;
+            let address = address.map_err(|error| ApiError::Address(error.to_string()))?;
             // One word in this field must not open a whole network.
             if address.is_any() {
                 return Err(malformed("`any` would allow every address: enter one address"));
@@ -165,7 +165,7 @@ fn edited(
                 label,
                 calls: Vec::new(),
             });
-            canonicalize(&mut next).map_err(Failure::from)?;
+            canonicalize(&mut next).map_err(ApiError::from)?;
         }
         PolicyEdit::RemoveDestination { network, remove } => {
             next.destinations
@@ -237,7 +237,7 @@ fn with_value(
     policy: &Policy,
     key: &str,
     typed: &str,
-) -> Result<PolicyRule, Failure> {
+) -> Result<PolicyRule, ApiError> {
     let mut form = file_form(rule, policy);
     let place =
         key.strip_prefix(&rule.id.to_string()).and_then(|pointer| form.pointer_mut(pointer));
@@ -254,7 +254,7 @@ fn with_value(
 }
 
 /// Keeps the unit of `5 bitcoin/btc` or `2 of treasury`. A limit in another asset would leave this one without a limit.
-fn with_unit_of(current: &str, typed: &str) -> Result<String, Failure> {
+fn with_unit_of(current: &str, typed: &str) -> Result<String, ApiError> {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     let Some((_, unit)) = current.split_once(' ').filter(|(number, _)| is_number(number)) else {
         return Ok(typed.to_owned());

@@ -4,7 +4,7 @@
 use askama::Template;
 use strongroom_api::{
     application::{Paging, views::LogEntry},
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 
@@ -34,7 +34,7 @@ pub(super) async fn files(context: PageContext) -> Result<Page, Problem> {
 }
 
 pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result<Page, Problem> {
-    let missing = || Failure::NotFound { what: "entry", id: position.to_string() };
+    let missing = || ApiError::NotFound { what: "entry", id: position.to_string() };
     let after = position.checked_sub(1).ok_or_else(missing)?;
     let paging = Paging { limit: Some(1), after: Some(after), newest_first: None };
     let log_entry = context.application.events(paging, None).await?.items.into_iter().next();

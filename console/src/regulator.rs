@@ -3,7 +3,7 @@
 use askama::Template;
 use strongroom_api::{
     application::views::{Checkpoint, Users},
-    failure::Failure,
+    failure::ApiError,
     rest::Problem,
 };
 use strongroom_domain::{Timestamp, governance::Role, policy::Requirement};
@@ -76,9 +76,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Report for regulators", &page)
 }
 
-async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failure> {
+async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, ApiError> {
     let rows = context.newest(&POLICIES, Filter::default(), POLICIES_READ).await?;
-    let missing = || Failure::NotFound { what: "policy", id: "of this log".to_owned() };
+    let missing = || ApiError::NotFound { what: "policy", id: "of this log".to_owned() };
     let newest = rows.first().ok_or_else(missing)?;
     let mut changes = Vec::new();
     for row in &rows {

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Asset, reserves::Total};
 use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
 
@@ -51,7 +51,7 @@ pub(super) struct Sealed<'a> {
 const SEALED: &str = "sealed";
 
 impl<'a> Sealed<'a> {
-    pub(super) fn new(context: &PageContext, row: &'a Row) -> Result<Self, Failure> {
+    pub(super) fn new(context: &PageContext, row: &'a Row) -> Result<Self, ApiError> {
         let totals: BTreeMap<Asset, Total> = row.read("totals")?;
         let assets =
             totals.iter().map(|(asset, total)| AssetTotals::proven(*asset, total.held, total.owed));
@@ -88,7 +88,7 @@ fn remark_state(remark: &Row) -> Markup {
     }
 }
 
-fn proof_state(context: &PageContext, row: &Row) -> Result<Markup, Failure> {
+fn proof_state(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     if row.text("state") != SEALED {
         return Ok(state(row.text("state")));
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use strongroom_api::{
     application::views::{self, Interruption},
-    failure::Failure,
+    failure::ApiError,
     rest::Problem,
 };
 use strongroom_commands::{signers::SignerStats, transfer::Transfers, worker::Job as _};
@@ -86,7 +86,7 @@ pub(super) async fn readable_rows(
     context: &PageContext,
     projection: &'static Projection,
     filter: Filter,
-) -> Result<Vec<Row>, Failure> {
+) -> Result<Vec<Row>, ApiError> {
     if context.behind.is_some() {
         return Ok(Vec::new());
     }
@@ -102,7 +102,7 @@ pub(super) fn signer_name(row: &Row, label_column: &str) -> String {
 }
 
 /// Reads the signers, sorted by name.
-pub(super) async fn signers(context: &PageContext) -> Result<Vec<Row>, Failure> {
+pub(super) async fn signers(context: &PageContext) -> Result<Vec<Row>, ApiError> {
     let mut signers = readable_rows(context, &SIGNERS, Filter::default()).await?;
     signers.sort_by_cached_key(|row| signer_name(row, "label"));
     Ok(signers)

@@ -10,7 +10,7 @@ use strongroom_api::{
         ContactView,
         views::{ServiceAccountView, UserView},
     },
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -138,7 +138,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Page, Problem> {
     let users = context.application.users().await?.users;
     let user = users.into_iter().find(|user| user.user == id.to_string());
-    let user = user.ok_or_else(|| Failure::NotFound { what: "user", id: id.to_string() })?;
+    let user = user.ok_or_else(|| ApiError::NotFound { what: "user", id: id.to_string() })?;
     // Only administrators get the addresses of others.
     let mut contacts = Vec::new();
     if context.may("read_contacts") {
@@ -171,10 +171,10 @@ pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Pag
     Ok(context.page(user.name.as_deref().unwrap_or("User"), &page)?.narrow())
 }
 
-fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, Failure> {
+fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, ApiError> {
     let Some(text) = context.query::<UserQuery>()?.key else { return Ok(None) };
     let reason = "the key in this link is incomplete: ask the user for the whole link";
-    serde_json::from_str(&text).map(Some).map_err(|_syntax| Failure::Malformed(reason.to_owned()))
+    serde_json::from_str(&text).map(Some).map_err(|_syntax| ApiError::Malformed(reason.to_owned()))
 }
 
 fn key_line(key: &ApprovalKey, change: &UserChange) -> KeyLine {

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use askama::Template;
 use serde::Deserialize;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -83,7 +83,7 @@ fn line<'a>(
     context: &PageContext,
     row: &'a Row,
     value_of_all: Option<Amount>,
-) -> Result<WalletLine<'a>, Failure> {
+) -> Result<WalletLine<'a>, ApiError> {
     let mut holdings = holdings(row)?;
     let runs_low = runs_low(context, row)?;
     holdings.retain(|(_, held)| !held.is_zero());
@@ -105,14 +105,14 @@ struct BookedHolding {
     custody: Sides,
 }
 
-fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, Failure> {
+fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
     let booked: Vec<BookedHolding> = row.read("holdings")?;
     let held = |sides: Sides| sides.debits.checked_sub(sides.credits).unwrap_or(Amount::ZERO);
     Ok(booked.into_iter().map(|holding| (holding.asset, held(holding.custody))).collect())
 }
 
 /// Returns `true` if the wallet holds less of an asset than the policy's max balance calls low.
-fn runs_low(context: &PageContext, row: &Row) -> Result<bool, Failure> {
+fn runs_low(context: &PageContext, row: &Row) -> Result<bool, ApiError> {
     let id: WalletId = row.read("wallet")?;
     let network: Network = row.read("network")?;
     // A wallet that never got any of its network's coins has no row for them.
@@ -129,7 +129,7 @@ fn runs_low(context: &PageContext, row: &Row) -> Result<bool, Failure> {
     Ok(is_low && row.get("successor").is_null())
 }
 
-fn status(context: &PageContext, row: &Row) -> Result<Markup, Failure> {
+fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.read("wallet")?)];
     Ok(if !context.freezes(&scopes).is_empty() {
         state_as(Tone::Stopped, "Frozen")
@@ -158,7 +158,7 @@ struct Wallet<'a> {
 
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
     let row = context.row(&WALLETS, id).await?;
-    let network: Network = row.read("network").map_err(Failure::from)?;
+    let network: Network = row.read("network").map_err(ApiError::from)?;
     let mut signers = String::new();
     if context.may("read_key") {
         signers = key_participants(&context.row(&KEYS, row.text("key")).await?);
@@ -217,13 +217,13 @@ async fn own_node(
     context: &PageContext,
     wallet: WalletId,
     network: Network,
-) -> Result<Option<Markup>, Failure> {
+) -> Result<Option<Markup>, ApiError> {
     if !network.has_own_node() {
         return Ok(None);
     }
     let liquidity = timeout(NODE_TIMEOUT, context.application.liquidity(wallet)).await;
-    let liquidity =
-        liquidity.unwrap_or_else(|_elapsed| Err(Failure::Unavailable("it is too slow".to_owned())));
+    let liquidity = liquidity
+        .unwrap_or_else(|_elapsed| Err(ApiError::Unavailable("it is too slow".to_owned())));
     let (problem, funds) = match liquidity {
         Ok(liquidity) => (None, Some((context.now, liquidity))),
         Err(failure) => {
@@ -247,7 +247,7 @@ async fn own_node(
     })))
 }
 
-fn payment(context: &PageContext, row: &Row) -> Result<Payment, Failure> {
+fn payment(context: &PageContext, row: &Row) -> Result<Payment, ApiError> {
     let approved_at: Timestamp = row.read("approved_at")?;
     let since = approved_at.plus_seconds(row.read("delay_s")?);
     Ok(Payment {

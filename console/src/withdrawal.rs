@@ -6,7 +6,7 @@ use askama::Template;
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_api::{
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem, encoded},
 };
 use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId};
@@ -174,7 +174,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
 }
 
 /// A fee, which is in the network's native asset.
-fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure> {
+fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, ApiError> {
     let native_asset = row.read::<Asset>("asset")?.network().native_asset();
     Ok(full_amount(&context.tokens, row.read(column)?, native_asset))
 }

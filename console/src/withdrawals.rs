@@ -1,7 +1,7 @@
 //! `/withdrawals`: how many are in progress, and a line for each that says what it waits for.
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Timestamp, freeze::FreezeScope};
 use strongroom_projections::{Filter, Row, TRANSFERS};
 
@@ -101,7 +101,7 @@ pub(super) fn is_in_progress(row: &Row) -> bool {
     IN_PROGRESS.contains(&row.text("state"))
 }
 
-pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, Failure> {
+pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, ApiError> {
     let mut states = Vec::new();
     for name in IN_PROGRESS {
         let rows =
@@ -139,7 +139,7 @@ fn stage_link(stage: &InState) -> Option<StageLink> {
     (count > 0).then_some(StageLink { state: stage.name, words })
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
+fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
     let freeze = stopping_freeze(context, row);
     Ok(WithdrawalLine {
         id: row.text("transaction").to_owned(),
@@ -223,7 +223,7 @@ fn awaited_approvers(context: &PageContext, row: &Row) -> String {
 }
 
 /// What a transfer waits for, as a complete lowercase clause.
-pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failure> {
+pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, ApiError> {
     let state_reason = || cells::reason(row, "state_reason").to_owned();
     Ok(match row.text("state") {
         "awaiting_approval" => format!("waiting for {}", awaited_approvers(context, row)),

@@ -15,7 +15,7 @@ use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     operation::{get, get_with_query, post, post_without_body},
     parse_response,
     proposals::MAX_POLICY_BYTES,
@@ -210,11 +210,11 @@ struct RelayPasskey {
 pub(super) fn either_evidence(
     signature: Option<Bytes>,
     evidence: Option<VoteEvidence>,
-) -> Result<VoteEvidence, Failure> {
+) -> Result<VoteEvidence, ApiError> {
     match (signature, evidence) {
         (Some(signature), None) => Ok(VoteEvidence::Signature { signature }),
         (None, Some(evidence)) => Ok(evidence),
-        _ => Err(Failure::Malformed("send either `signature` or `evidence`".to_owned())),
+        _ => Err(ApiError::Malformed("send either `signature` or `evidence`".to_owned())),
     }
 }
 
@@ -247,7 +247,7 @@ impl Application {
         id: ProposalId,
         approver: Option<UserId>,
         vote: Option<Vote>,
-    ) -> Result<views::Approval, Failure> {
+    ) -> Result<views::Approval, ApiError> {
         let proposal = self.row(caller, &PROPOSALS, id).await?;
         let approver = approver.unwrap_or(caller.user);
         let vote = vote.unwrap_or(Vote::Approve);
@@ -272,7 +272,7 @@ impl Application {
     }
 
     /// Reads the oldest of `first`, and then the newest other open proposals: at most 100 of each.
-    pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<Row>, Failure> {
+    pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<Row>, ApiError> {
         let first: Vec<_> = first.iter().take(100).map(ToString::to_string).collect();
         let open = Filter::equals("state", "open");
         let rows = self.read(move |view| {
@@ -285,7 +285,7 @@ impl Application {
         rows.await
     }
 
-    async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, Failure> {
+    async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let CastVote { vote, key, signature, evidence } = request;
@@ -314,7 +314,7 @@ impl Application {
         }
     }
 
-    async fn relay_vote(self, call: Call<RelayVote>) -> Result<views::VoteRecorded, Failure> {
+    async fn relay_vote(self, call: Call<RelayVote>) -> Result<views::VoteRecorded, ApiError> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let RelayVote { user, vote, key, evidence } = request;
@@ -326,7 +326,7 @@ impl Application {
     async fn relay_passkey(
         self,
         call: Call<RelayPasskey>,
-    ) -> Result<views::ProposalOpened, Failure> {
+    ) -> Result<views::ProposalOpened, ApiError> {
         let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
         // Otherwise a user with the role compliance could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::ServiceAccount { .. }) {
@@ -345,7 +345,7 @@ impl Application {
         idempotency: IdempotentRequest,
         proposal: ProposalId,
         signed: SignedVote,
-    ) -> Result<views::VoteRecorded, Failure> {
+    ) -> Result<views::VoteRecorded, ApiError> {
         let SignedVote { vote, approver, key, evidence } = signed;
         // An older release may have been installed again since the protocol version was proposed.
         if vote == Vote::Approve
@@ -365,7 +365,7 @@ impl Application {
         Ok(views::VoteRecorded { quorum_reached, rejected, ..parse_response(outcome)? })
     }
 
-    pub async fn users(&self) -> Result<views::Users, Failure> {
+    pub async fn users(&self) -> Result<views::Users, ApiError> {
         let names = self.names().await;
         let members: Vec<User> = self.bus().read(|state| {
             state
@@ -390,7 +390,7 @@ impl Application {
             let service_accounts =
                 governance.service_accounts.values().map(views::ServiceAccountView::from).collect();
             let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
-            Ok::<_, Failure>(views::Users {
+            Ok::<_, ApiError>(views::Users {
                 users,
                 service_accounts,
                 witnessing: views::json(&governance.witnessing),
@@ -408,7 +408,7 @@ impl Application {
     }
 
     /// Transfers have an operation of their own, `cancel_transfer`.
-    async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, Failure> {
+    async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
         self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
@@ -426,7 +426,7 @@ struct TightenPolicy {
 
 impl Application {
     /// Only before the policy comes into force.
-    async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, Failure> {
+    async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, ApiError> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };
         self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
@@ -435,7 +435,7 @@ impl Application {
     async fn tighten_policy(
         self,
         call: Call<TightenPolicy>,
-    ) -> Result<views::PolicyTightened, Failure> {
+    ) -> Result<views::PolicyTightened, ApiError> {
         let TightenPolicy { mut policy } = call.request;
         strongroom_chains::canonicalize(&mut policy)?;
         let response = json!({ "version": policy.version });

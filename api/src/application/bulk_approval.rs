@@ -14,7 +14,7 @@ use strongroom_domain::{
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Caller, Failure, Operation,
+    ApiError, Application, Call, Caller, Operation,
     approvals::either_evidence,
     operation::{get_with_query, post},
     views,
@@ -68,10 +68,10 @@ struct ChosenProposals {
 }
 
 impl ChosenProposals {
-    fn ids(&self) -> Result<Option<Vec<ProposalId>>, Failure> {
+    fn ids(&self) -> Result<Option<Vec<ProposalId>>, ApiError> {
         let ids = self.proposals.as_ref().map(|text| text.split(',').map(str::parse).collect());
         let ids: Result<_, TextError> = ids.transpose();
-        ids.map_err(|error| Failure::Malformed(format!("`proposals`: {error}")))
+        ids.map_err(|error| ApiError::Malformed(format!("`proposals`: {error}")))
     }
 }
 
@@ -102,9 +102,11 @@ impl Application {
         &self,
         caller: &Caller,
         chosen: Option<&[ProposalId]>,
-    ) -> Result<views::BulkApprovalMessage, Failure> {
+    ) -> Result<views::BulkApprovalMessage, ApiError> {
         if chosen.is_some_and(|ids| ids.len() > MAX_BULK_APPROVALS) {
-            return Err(Failure::Malformed(format!("name at most {MAX_BULK_APPROVALS} proposals")));
+            return Err(ApiError::Malformed(format!(
+                "name at most {MAX_BULK_APPROVALS} proposals"
+            )));
         }
         let now = self.bus().now();
         let approval_message =
@@ -119,7 +121,7 @@ impl Application {
     async fn bulk_approve(
         self,
         call: Call<BulkApprove>,
-    ) -> Result<views::BulkApprovalResult, Failure> {
+    ) -> Result<views::BulkApprovalResult, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let BulkApprove { proposals, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;

@@ -25,7 +25,7 @@ use strongroom_projections::evidence::EvidenceReport;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Failure, Operation, ReasonPresenter,
+    ApiError, Application, Call, Operation, ReasonPresenter,
     freezes::StatedReason,
     operation::{get, post},
     views,
@@ -147,7 +147,7 @@ impl Application {
     async fn record_screening(
         self,
         call: Call<RecordScreening>,
-    ) -> Result<views::ScreeningRecorded, Failure> {
+    ) -> Result<views::ScreeningRecorded, ApiError> {
         let RecordScreening { result } = call.request;
         let response = json!({
             "about": result.about.to_string(), "check": result.check,
@@ -203,7 +203,7 @@ impl Application {
     async fn set_status(
         self,
         call: Call<SetClientStatus>,
-    ) -> Result<views::ClientStatusSet, Failure> {
+    ) -> Result<views::ClientStatusSet, ApiError> {
         let SetClientStatus { client, status, record, signed } = call.request;
         let author = signed
             .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
@@ -214,7 +214,7 @@ impl Application {
     }
 
     /// Records the changes of a sanctions list. The rules in `domain` check that the compliance server has signed them.
-    async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, Failure> {
+    async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, ApiError> {
         let ReadList { read } = call.request;
         let response = json!({ "list": read.list, "remaining_changes": read.rest });
         self.respond(&call.caller, call.idempotency, Command::ReadList(read), response).await
@@ -225,7 +225,7 @@ impl Application {
     async fn record_erasure(
         self,
         call: Call<RecordErasure>,
-    ) -> Result<views::ErasureRecorded, Failure> {
+    ) -> Result<views::ErasureRecorded, ApiError> {
         let RecordErasure { done } = call.request;
         let response = json!({ "done_at": done.signed().at });
         self.respond(&call.caller, call.idempotency, Command::RecordSubject(done), response).await
@@ -284,7 +284,7 @@ impl Application {
     async fn resolve_discrepancy(
         self,
         call: Call<StatedReason>,
-    ) -> Result<views::DiscrepancyResolved, Failure> {
+    ) -> Result<views::DiscrepancyResolved, ApiError> {
         let discrepancy: DiscrepancyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let resolved =
@@ -294,14 +294,14 @@ impl Application {
     }
 
     /// Returns what the controls have found since the beginning of the quarter.
-    pub fn controls(&self) -> Result<Arc<EvidenceReport>, Failure> {
+    pub fn controls(&self) -> Result<Arc<EvidenceReport>, ApiError> {
         let controls = self.0.parts.controls.as_ref().ok_or_else(|| {
             let reason = "this server checks no controls: name their directory in [controls] of strongroom.toml";
-            Failure::Unavailable(reason.to_owned())
+            ApiError::Unavailable(reason.to_owned())
         })?;
         controls.newest().ok_or_else(|| {
             let reason = "the controls are being checked for the first time: try again soon";
-            Failure::Unavailable(reason.to_owned())
+            ApiError::Unavailable(reason.to_owned())
         })
     }
 }
@@ -334,18 +334,18 @@ impl Application {
     async fn record_attestation(
         self,
         call: Call<RecordAttestation>,
-    ) -> Result<views::AttestationRecorded, Failure> {
+    ) -> Result<views::AttestationRecorded, ApiError> {
         let RecordAttestation { attestation } = call.request;
         let response = json!({ "signed_at": attestation.signed.at });
         self.respond(&call.caller, call.idempotency, Command::Observe(attestation), response).await
     }
 
-    fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, Failure> {
+    fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {
         let ReportUnreadBlock { network, height } = block;
         let nodes = &self.0.parts.nodes;
         if nodes.node(network).is_none() {
             let id = network.to_string();
-            return Err(Failure::NotFound { what: "node for the network", id });
+            return Err(ApiError::NotFound { what: "node for the network", id });
         }
         nodes.read_again(network, height);
         Ok(views::BlockQueued { network: network.to_string(), height })

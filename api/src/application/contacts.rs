@@ -11,7 +11,7 @@ use strongroom_domain::{
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, Operation,
+    ApiError, Application, Call, Caller, Operation,
     operation::{get, post},
 };
 use crate::{
@@ -117,7 +117,7 @@ impl ContactView {
 
 impl Application {
     /// Returns the caller's own name and address, or those of all users to an administrator.
-    pub async fn contacts(&self, caller: &Caller) -> Result<Vec<ContactView>, Failure> {
+    pub async fn contacts(&self, caller: &Caller) -> Result<Vec<ContactView>, ApiError> {
         let mut contacts = names::contacts(&self.0.parts.state).await?;
         if !caller.roles.contains(&Role::Administrator) {
             contacts.retain(|user, _| *user == caller.user);
@@ -125,14 +125,14 @@ impl Application {
         Ok(contacts.into_iter().map(|(user, contact)| ContactView::new(user, contact)).collect())
     }
 
-    async fn set_own_email(self, call: Call<SetOwnEmail>) -> Result<ContactView, Failure> {
+    async fn set_own_email(self, call: Call<SetOwnEmail>) -> Result<ContactView, ApiError> {
         let Call { caller, request, .. } = call;
         self.require_member(caller.user)?;
         let edit = |contact: &mut Contact| contact.email.clone_from(&request.email);
         self.change_contact(&caller, caller.user, edit).await
     }
 
-    async fn set_contact(self, call: Call<SetContact>) -> Result<ContactView, Failure> {
+    async fn set_contact(self, call: Call<SetContact>) -> Result<ContactView, ApiError> {
         let user: UserId = call.id()?;
         let SetContact { name, email } = call.request;
         // The data of a former user can still be erased.
@@ -143,11 +143,11 @@ impl Application {
         self.change_contact(&call.caller, user, |contact| contact.clone_from(&new_contact)).await
     }
 
-    async fn name_invited(self, call: Call<SetContact>) -> Result<ContactView, Failure> {
+    async fn name_invited(self, call: Call<SetContact>) -> Result<ContactView, ApiError> {
         let user = self.proposed_user(&call.caller, call.id()?)?;
         if names::contacts(&self.0.parts.state).await?.len() >= MAX_CONTACTS {
             let reason = "too many names are stored: ask an administrator to erase unused ones";
-            return Err(Failure::Malformed(reason.to_owned()));
+            return Err(ApiError::Malformed(reason.to_owned()));
         }
         let SetContact { name, email } = call.request;
         let new_contact = Contact { name, email };
@@ -160,13 +160,13 @@ impl Application {
         let stored = self.change_contact(&call.caller, user, edit).await?;
         if stored != ContactView::new(user, new_contact) {
             let reason = "this user has a name or an address: ask an administrator to change it";
-            return Err(Failure::Malformed(reason.to_owned()));
+            return Err(ApiError::Malformed(reason.to_owned()));
         }
         Ok(stored)
     }
 
     /// Returns the user whom an open proposal of the caller enrolls, if they aren't enrolled yet.
-    fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, Failure> {
+    fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, ApiError> {
         let user = self.bus().read(|state| {
             let Proposal::Open(votes) = state.proposals.get(&proposal)? else { return None };
             let Subject::Users(UserChange::Enroll(user)) = &votes.opened.subject else {
@@ -176,7 +176,7 @@ impl Application {
             (is_new && votes.opened.initiator == caller.user).then_some(user.id)
         });
         let what = "open enrollment of yours";
-        user.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })
+        user.ok_or_else(|| ApiError::NotFound { what, id: proposal.to_string() })
     }
 
     async fn change_contact(
@@ -184,7 +184,7 @@ impl Application {
         caller: &Caller,
         user: UserId,
         edit: impl Fn(&mut Contact) + Send + Sync,
-    ) -> Result<ContactView, Failure> {
+    ) -> Result<ContactView, ApiError> {
         let state = &self.0.parts.state;
         let mut contacts =
             names::change(state, |contacts| edit(contacts.entry(user).or_default())).await?;
@@ -194,13 +194,13 @@ impl Application {
     }
 
     /// Refuses service accounts, and ids that the governance configuration doesn't have.
-    fn require_member(&self, user: UserId) -> Result<(), Failure> {
+    fn require_member(&self, user: UserId) -> Result<(), ApiError> {
         let is_member = self.bus().read(|state| {
             state.governance.in_force().is_ok_and(|governance| governance.users.contains_key(&user))
         });
         if is_member {
             return Ok(());
         }
-        Err(Failure::NotFound { what: "user", id: user.to_string() })
+        Err(ApiError::NotFound { what: "user", id: user.to_string() })
     }
 }

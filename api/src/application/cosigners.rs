@@ -14,7 +14,7 @@ use strongroom_domain::{
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     operation::{get, post},
     views,
 };
@@ -53,7 +53,7 @@ struct ImportPsbt {
     psbt: String,
 }
 
-impl From<PsbtError> for Failure {
+impl From<PsbtError> for ApiError {
     fn from(error: PsbtError) -> Self {
         match error {
             PsbtError::Refused(refusal) => Self::Refused(refusal),
@@ -66,7 +66,7 @@ impl From<PsbtError> for Failure {
 }
 
 impl Application {
-    async fn export_psbt(self, call: Call) -> Result<views::UnfinishedPsbt, Failure> {
+    async fn export_psbt(self, call: Call) -> Result<views::UnfinishedPsbt, ApiError> {
         let id: TransferId = call.id()?;
         self.transfer(&call.caller, id).await?;
         let stored = self.bus().read(|state| StoredAttempt::load_for_export(state, id))?;
@@ -85,19 +85,19 @@ impl Application {
 
     /// Records every new signature in a PSBT. If the server stops in between, the same request records the rest when it
     /// is repeated, and returns the places of all.
-    async fn import_psbt(self, call: Call<ImportPsbt>) -> Result<views::PsbtImported, Failure> {
+    async fn import_psbt(self, call: Call<ImportPsbt>) -> Result<views::PsbtImported, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, id).await?;
         let bytes = STANDARD
             .decode(request.psbt.trim())
-            .map_err(|error| Failure::Malformed(format!("`psbt` isn't base64: {error}")))?;
+            .map_err(|error| ApiError::Malformed(format!("`psbt` isn't base64: {error}")))?;
         let recorded_before = self.imported(&caller, &idempotency, id).await?;
         let new_signatures = self.new_signatures(id, bytes).await;
         let (attempt, new_signatures) = match (new_signatures, &recorded_before) {
             (Ok(attempt_and_signatures), _) => attempt_and_signatures,
             // An earlier request with this Idempotency-Key recorded everything, but its response was lost.
-            (Err(Failure::Refused(_) | Failure::Malformed(_)), Some(recorded)) => {
+            (Err(ApiError::Refused(_) | ApiError::Malformed(_)), Some(recorded)) => {
                 return Ok(recorded.clone());
             }
             (Err(error), _) => return Err(error),
@@ -131,7 +131,7 @@ impl Application {
         &self,
         id: TransferId,
         psbt: Vec<u8>,
-    ) -> Result<(u32, Vec<PartiallySigned>), Failure> {
+    ) -> Result<(u32, Vec<PartiallySigned>), ApiError> {
         let stored = self.bus().read(|state| StoredAttempt::load(state, id))?;
         self.off_thread(move || {
             let attempt = stored.parse()?;
@@ -146,7 +146,7 @@ impl Application {
         caller: &Caller,
         idempotency: &IdempotentRequest,
         id: TransferId,
-    ) -> Result<Option<views::PsbtImported>, Failure> {
+    ) -> Result<Option<views::PsbtImported>, ApiError> {
         let mut imported: Option<views::PsbtImported> = None;
         for place in 1..=MAX_COSIGNERS {
             let key = idempotency.clone().part(&place.to_string()).into_key(caller);
@@ -172,11 +172,11 @@ impl Application {
     async fn off_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, PsbtError> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         match tokio::task::spawn_blocking(work).await {
             Ok(done) => self.stop_if_corrupt(done),
             // A wrong PSBT could cause this. So only the request fails, and `stop_if_corrupt` isn't called.
-            Err(died) => Err(Failure::Corrupt(format!("reading the PSBT failed: {died}"))),
+            Err(died) => Err(ApiError::Corrupt(format!("reading the PSBT failed: {died}"))),
         }
     }
 }

@@ -18,7 +18,7 @@ use strongroom_projections::{FREEZES, Filter, Page, QueryError, Row, TRANSFERS};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::{Application, Call, Caller, Failure, Operation, operation::post, views};
+use super::{ApiError, Application, Call, Caller, Operation, operation::post, views};
 use crate::authorization::LoadShedding;
 
 /// The operations of this file.
@@ -92,7 +92,7 @@ pub(super) struct StatedReason {
 }
 
 impl Application {
-    async fn freeze(self, call: Call<SetFreeze>) -> Result<views::FreezeSet, Failure> {
+    async fn freeze(self, call: Call<SetFreeze>) -> Result<views::FreezeSet, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let scope = match request.scope {
             Freezing::Wallet(id) => FreezeScope::Wallet(WalletId(id)),
@@ -100,7 +100,7 @@ impl Application {
             Freezing::Everything => FreezeScope::Everything,
             Freezing::Destination { network, address } => {
                 let address = parse_address(network, &address)
-                    .map_err(|error| Failure::Address(error.to_string()))?;
+                    .map_err(|error| ApiError::Address(error.to_string()))?;
                 FreezeScope::Destination { network, address }
             }
         };
@@ -114,7 +114,7 @@ impl Application {
     async fn stop_transfer(
         self,
         call: Call<StatedReason>,
-    ) -> Result<views::TransactionStopped, Failure> {
+    ) -> Result<views::TransactionStopped, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let stopped = Stopped { user: caller.user, reason: request.reason };
@@ -128,7 +128,7 @@ impl Application {
     async fn quarantine_key(
         self,
         call: Call<StatedReason>,
-    ) -> Result<views::KeyQuarantined, Failure> {
+    ) -> Result<views::KeyQuarantined, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let halted = Halted { user: caller.user, reason: request.reason };
@@ -158,7 +158,7 @@ pub struct Queue {
 }
 
 impl Application {
-    pub async fn queue(&self, caller: &Caller) -> Result<Queue, Failure> {
+    pub async fn queue(&self, caller: &Caller) -> Result<Queue, ApiError> {
         let newest = Page::newest(SHOWN);
         let approved = Filter::equals("state", "approved");
         let (rows, _) = self.rows(caller, &TRANSFERS, approved, newest).await?;

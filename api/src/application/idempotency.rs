@@ -5,7 +5,7 @@ use serde_json::Value;
 use strongroom_commands::IdempotencyKey;
 use strongroom_domain::Digest;
 
-use super::{Caller, Failure};
+use super::{ApiError, Caller};
 
 /// A request's `Idempotency-Key`, and the request's hash. If a caller sends the same key with another
 /// hash, it is a different request, and is refused.
@@ -17,9 +17,9 @@ pub struct IdempotentRequest {
 
 impl IdempotentRequest {
     /// `route` is the method and the path. A repetition may have the body's fields in another order.
-    pub fn new(key: &str, route: &str, mut body: Value) -> Result<Self, Failure> {
+    pub fn new(key: &str, route: &str, mut body: Value) -> Result<Self, ApiError> {
         if !(1..=255).contains(&key.len()) || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(Failure::KeyMalformed);
+            return Err(ApiError::KeyMalformed);
         }
         // serde_json sorts fields by itself, unless a crate turns on its feature `preserve_order`.
         body.sort_all_objects();

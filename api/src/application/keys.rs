@@ -30,7 +30,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{
-    Application, Call, Failure, Operation,
+    ApiError, Application, Call, Operation,
     freezes::StatedReason,
     operation::{get, post},
     views,
@@ -134,7 +134,7 @@ struct NewCosigner {
 }
 
 impl Application {
-    async fn request_key(self, call: Call<RequestKey>) -> Result<views::KeyRequested, Failure> {
+    async fn request_key(self, call: Call<RequestKey>) -> Result<views::KeyRequested, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let RequestKey { protocol, threshold, participants, cosigners, expires_in_s } = request;
         let key = KeyId(Uuid::now_v7());
@@ -154,7 +154,7 @@ impl Application {
             match KeyExpression::import(&key, script_type, &networks) {
                 Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
                 Err(error) => {
-                    Err(Failure::Malformed(format!("the key of cosigner {name}: {error}")))
+                    Err(ApiError::Malformed(format!("the key of cosigner {name}: {error}")))
                 }
             }
         });
@@ -186,27 +186,30 @@ impl Application {
     async fn record_backup(
         self,
         call: Call<RecordBackup>,
-    ) -> Result<views::BackupRecorded, Failure> {
+    ) -> Result<views::BackupRecorded, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordBackup(backed_up), idempotency, .. } = call;
         let signer = backed_up.signer;
         self.bus().read(|state| {
             let stored_key = state.keys.get(&key);
-            let missing = || Failure::NotFound { what: "key", id: key.to_string() };
+            let missing = || ApiError::NotFound { what: "key", id: key.to_string() };
             let active = stored_key.ok_or_else(missing)?.existing()?;
             // The command refuses a signer that doesn't hold the key, so there is nothing to check here.
             let Some(participant) = active.index_of(signer) else { return Ok(()) };
             let protocol = active.plan.protocol;
             let commitment = &backed_up.commitment;
             check_commitment(protocol, &active.public_package, participant, commitment)
-                .map_err(|error| Failure::Malformed(error.to_string()))
+                .map_err(|error| ApiError::Malformed(error.to_string()))
         })?;
         let response = json!({ "key": key, "signer": signer });
         self.respond(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
     }
 
     /// Records a signer's signed message that the officers' shards restored its share.
-    async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::BackupRecorded, Failure> {
+    async fn record_drill(
+        self,
+        call: Call<RecordDrill>,
+    ) -> Result<views::BackupRecorded, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), idempotency, .. } = call;
         let response = json!({ "key": key, "signer": drilled.signer });
@@ -258,11 +261,11 @@ struct KeyToProve {
 }
 
 impl Application {
-    fn key_to_prove(&self, id: KeyId) -> Result<KeyToProve, Failure> {
-        let missing = || Failure::NotFound { what: "key", id: id.to_string() };
+    fn key_to_prove(&self, id: KeyId) -> Result<KeyToProve, ApiError> {
+        let missing = || ApiError::NotFound { what: "key", id: id.to_string() };
         let (active, log) = self.bus().read(|state| {
             let active = state.keys.get(&id).ok_or_else(missing)?.existing()?.clone();
-            Ok::<_, Failure>((active, state.governance.in_force()?.log))
+            Ok::<_, ApiError>((active, state.governance.in_force()?.log))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let message =
@@ -270,7 +273,7 @@ impl Application {
         Ok(KeyToProve { active, cosigner_set, message })
     }
 
-    fn key_proof(&self, id: KeyId) -> Result<views::CosignerMessage, Failure> {
+    fn key_proof(&self, id: KeyId) -> Result<views::CosignerMessage, ApiError> {
         let KeyToProve { active, cosigner_set, message } = self.key_to_prove(id)?;
         let each = cosigner_set.descriptor.keys().iter().enumerate().map(|(index, key)| {
             let place = u16::try_from(index.saturating_add(1)).unwrap_or(u16::MAX);
@@ -295,31 +298,31 @@ impl Application {
     async fn prove_cosigner(
         self,
         call: Call<ProveCosigner>,
-    ) -> Result<views::CosignerRecorded, Failure> {
+    ) -> Result<views::CosignerRecorded, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request: ProveCosigner { place, signature }, idempotency, .. } = call;
         let KeyToProve { active, cosigner_set, message } = self.key_to_prove(key)?;
         let epoch = active.epoch;
         let index = usize::from(place).checked_sub(1);
-        let index = index.ok_or_else(|| Failure::Malformed("`place` starts at 1".to_owned()))?;
+        let index = index.ok_or_else(|| ApiError::Malformed("`place` starts at 1".to_owned()))?;
         verify_cosigner(&cosigner_set.descriptor, index, epoch, &message, &signature)
-            .map_err(|error| Failure::Malformed(error.to_string()))?;
+            .map_err(|error| ApiError::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
         let response = json!({ "key": key, "place": place });
         self.respond(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
     }
 
-    fn descriptor(&self, id: WalletId) -> Result<views::WalletDescriptor, Failure> {
-        let missing = || Failure::NotFound { what: "wallet", id: id.to_string() };
+    fn descriptor(&self, id: WalletId) -> Result<views::WalletDescriptor, ApiError> {
+        let missing = || ApiError::NotFound { what: "wallet", id: id.to_string() };
         let (network, active) = self.bus().read(|state| {
             let active_wallet = state.wallets.get(&id).ok_or_else(missing)?.active()?;
             let active =
                 state.keys.get(&active_wallet.key).ok_or_else(missing)?.existing()?.clone();
-            Ok::<_, Failure>((active_wallet.network, active))
+            Ok::<_, ApiError>((active_wallet.network, active))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let chain =
-            Chain::for_network(network).map_err(|error| Failure::Malformed(error.to_string()))?;
+            Chain::for_network(network).map_err(|error| ApiError::Malformed(error.to_string()))?;
         let [deposit, change] = cosigner_set.descriptor.export_branches(chain.key_kind);
         Ok(views::WalletDescriptor {
             wallet: id.to_string(),
@@ -333,16 +336,16 @@ impl Application {
 
 /// Other keys have no cosigners, which is the caller's mistake. If the log's descriptor doesn't match its
 /// cosigners, the log is corrupt.
-fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
+fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, ApiError> {
     CosignerSet::from_key(active).map_err(|error| match error {
-        CosignerSetError::Protocol { .. } => Failure::Malformed(error.to_string()),
+        CosignerSetError::Protocol { .. } => ApiError::Malformed(error.to_string()),
         CosignerSetError::Signer { .. }
         | CosignerSetError::Unpublished { .. }
         | CosignerSetError::Cosigner { .. }
         | CosignerSetError::NotCanonical { .. }
         | CosignerSetError::Descriptor(_)
         | CosignerSetError::WrongDescriptor => {
-            Failure::Corrupt(format!("the key {} in the log is corrupt: {error}", active.plan.key))
+            ApiError::Corrupt(format!("the key {} in the log is corrupt: {error}", active.plan.key))
         }
     })
 }
@@ -374,7 +377,7 @@ impl Application {
     async fn request_change(
         self,
         call: Call<RequestChange>,
-    ) -> Result<views::KeyChangeRequested, Failure> {
+    ) -> Result<views::KeyChangeRequested, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let RequestChange { dropped, joining, restore, expires_in_s } = request;
@@ -384,7 +387,7 @@ impl Application {
             let Some((lost, successor)) = lost.zip(joining) else {
                 let reason =
                     "`restore` needs exactly one signer in `dropped`, and one in `joining`";
-                return Err(Failure::Malformed(reason.to_owned()));
+                return Err(ApiError::Malformed(reason.to_owned()));
             };
             self.bus().read(|state| restoring_change(state, key, lost, successor))?
         } else {
@@ -404,7 +407,7 @@ impl Application {
     async fn quarantine_signer(
         self,
         call: Call<StatedReason>,
-    ) -> Result<views::SignerQuarantined, Failure> {
+    ) -> Result<views::SignerQuarantined, ApiError> {
         let signer: SignerId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let quarantined = Quarantined { user: caller.user, reason: request.reason };

@@ -13,7 +13,7 @@ use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, in
 use utoipa::IntoParams;
 
 use super::{
-    Application, Call, Caller, Failure, Operation, ReasonPresenter,
+    ApiError, Application, Call, Caller, Operation, ReasonPresenter,
     details::{Detail, transfer_streams},
     operation::{get, get_with_query},
     reads::Paging,
@@ -77,7 +77,7 @@ impl Application {
         &self,
         paging: Paging,
         wait_s: Option<u64>,
-    ) -> Result<views::EventPage, Failure> {
+    ) -> Result<views::EventPage, ApiError> {
         let limit = paging.limit()?;
         let after = paging.after.unwrap_or(0);
         let from = position_after(after)?;
@@ -93,10 +93,10 @@ impl Application {
     }
 
     /// Returns at the next entry, or after `seconds`.
-    async fn wait_for_entry(&self, after: u64, seconds: u64) -> Result<(), Failure> {
+    async fn wait_for_entry(&self, after: u64, seconds: u64) -> Result<(), ApiError> {
         if seconds > MAX_WAIT_S {
             let reason = format!("wait_s can't be {seconds}: use 0 to {MAX_WAIT_S}");
-            return Err(Failure::Malformed(reason));
+            return Err(ApiError::Malformed(reason));
         }
         let log = self.bus().log();
         if log.head().position.get() > after {
@@ -121,10 +121,10 @@ impl Application {
         &self,
         after: u64,
         may_read: F,
-    ) -> Result<impl Stream<Item = Result<views::LogEntry, Failure>> + use<F, A>, Failure>
+    ) -> Result<impl Stream<Item = Result<views::LogEntry, ApiError>> + use<F, A>, ApiError>
     where
         F: Fn() -> A + Send + 'static,
-        A: Future<Output = Result<(), Failure>> + Send,
+        A: Future<Output = Result<(), ApiError>> + Send,
     {
         let subscription = self.bus().log().subscribe(position_after(after)?);
         let next_batch = |(mut subscription, may_read): (Subscription, F)| async move {
@@ -134,23 +134,23 @@ impl Application {
             };
             may_read().await?;
             let entries: Vec<_> = batch.iter().map(entry_view).map(Ok).collect();
-            Ok::<_, Failure>(Some((stream::iter(entries), (subscription, may_read))))
+            Ok::<_, ApiError>(Some((stream::iter(entries), (subscription, may_read))))
         };
         Ok(stream::try_unfold((subscription, may_read), next_batch).try_flatten())
     }
 
     /// Returns the reason why the projections lack the newest entries of the log, or `None` if they have all of them.
-    pub async fn why_projections_lag(&self) -> Result<Option<String>, Failure> {
+    pub async fn why_projections_lag(&self) -> Result<Option<String>, ApiError> {
         match self.read(|view| view.head()).await {
-            Err(Failure::Unavailable(reason)) => Ok(Some(reason)),
+            Err(ApiError::Unavailable(reason)) => Ok(Some(reason)),
             result => result.map(|_| None),
         }
     }
 
     /// Fails if the server can't respond to requests. The text says if there is no new checkpoint.
-    pub async fn ready(&self) -> Result<String, Failure> {
+    pub async fn ready(&self) -> Result<String, ApiError> {
         if let Some(reason) = self.worker().fatal_error() {
-            return Err(Failure::Unavailable(reason));
+            return Err(ApiError::Unavailable(reason));
         }
         self.read(|view| view.head()).await?;
         Ok(match self.checkpoints().health().trouble {
@@ -160,11 +160,11 @@ impl Application {
     }
 }
 
-fn position_after(after: u64) -> Result<Position, Failure> {
+fn position_after(after: u64) -> Result<Position, ApiError> {
     after
         .checked_add(1)
         .and_then(Position::new)
-        .ok_or_else(|| Failure::Malformed(format!("{after} can't be a position in the log")))
+        .ok_or_else(|| ApiError::Malformed(format!("{after} can't be a position in the log")))
 }
 
 fn entry_view(record: &Record) -> views::LogEntry {
@@ -180,18 +180,18 @@ fn entry_view(record: &Record) -> views::LogEntry {
 
 impl Application {
     /// Returns the newest checkpoint that enough witnesses have cosigned.
-    pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, Failure> {
+    pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, ApiError> {
         self.checkpoints().published().ok_or_else(|| {
             let reason = self.checkpoints().health().trouble;
             let reason = reason.unwrap_or_else(reasons::first_checkpoint_pending);
-            Failure::Unavailable(format!("there is no checkpoint yet: {reason}"))
+            ApiError::Unavailable(format!("there is no checkpoint yet: {reason}"))
         })
     }
 
     pub fn checkpoint_view(
         &self,
         presenter: &ReasonPresenter,
-    ) -> Result<views::Checkpoint, Failure> {
+    ) -> Result<views::Checkpoint, ApiError> {
         let checkpoint = self.checkpoint()?;
         let health = self.checkpoints().health();
         let entries = self.bus().log().head().position.get();
@@ -216,16 +216,16 @@ impl Application {
     }
 
     /// Returns the witnesses, and how many of them must cosign a checkpoint (C2SP tlog-policy).
-    pub fn witness_policy(&self) -> Result<String, Failure> {
+    pub fn witness_policy(&self) -> Result<String, ApiError> {
         let policy = self
             .checkpoints()
             .policy()
-            .map_err(|reason| Failure::Unavailable(reason.to_string()))?;
+            .map_err(|reason| ApiError::Unavailable(reason.to_string()))?;
         Ok(policy.text())
     }
 
     /// Returns some hashes of the Merkle tree, from which others compute proofs (C2SP tlog-tiles).
-    pub async fn tile(&self, path: &str) -> Result<Vec<u8>, Failure> {
+    pub async fn tile(&self, path: &str) -> Result<Vec<u8>, ApiError> {
         let tile = self.published_tile(path, path)?;
         let tiles = self.stop_if_corrupt(self.bus().log().tiles(&[tile]).await)?;
         let hashes = tiles.into_iter().flatten();
@@ -233,7 +233,7 @@ impl Application {
     }
 
     /// Returns the entries whose hashes are in a tile (C2SP tlog-tiles). The length of each comes before it.
-    pub async fn entry_bundle(&self, path: &str) -> Result<Vec<u8>, Failure> {
+    pub async fn entry_bundle(&self, path: &str) -> Result<Vec<u8>, ApiError> {
         let tile = self.published_tile(&format!("0/{path}"), path)?;
         let (first, end) = tile.leaves().unwrap_or_default();
         let mut bundle = Vec::new();
@@ -245,7 +245,7 @@ impl Application {
             let page = self.stop_if_corrupt(page)?;
             if page.is_empty() {
                 return self
-                    .stop_if_corrupt(Err(Failure::Corrupt(format!("entry {from} is missing"))));
+                    .stop_if_corrupt(Err(ApiError::Corrupt(format!("entry {from} is missing"))));
             }
             for record in page {
                 self.stop_if_corrupt(append_entry(&mut bundle, &record))?;
@@ -257,22 +257,22 @@ impl Application {
 
     /// Parses the name of a tile that a checkpoint covers completely. Errors name it as in the request, by
     /// `requested_path`.
-    fn published_tile(&self, text: &str, requested_path: &str) -> Result<Tile, Failure> {
-        let tile = text.parse::<Tile>().map_err(|error| Failure::Malformed(error.to_string()))?;
+    fn published_tile(&self, text: &str, requested_path: &str) -> Result<Tile, ApiError> {
+        let tile = text.parse::<Tile>().map_err(|error| ApiError::Malformed(error.to_string()))?;
         let size = self.checkpoints().published().map_or(0, |checkpoint| checkpoint.head.size);
         let is_published = tile.leaves().is_some_and(|(_, end)| end <= size);
-        let missing = || Failure::NotFound { what: "tile", id: requested_path.to_owned() };
+        let missing = || ApiError::NotFound { what: "tile", id: requested_path.to_owned() };
         if is_published { Ok(tile) } else { Err(missing()) }
     }
 
     /// Returns a proof that the log contains an entry (C2SP tlog-proof), after a checkpoint covers it. If the caller
     /// wants to disclose only a part of the entry, `event` is the number of an event, or 0 for the
     /// command.
-    pub async fn receipt(&self, position: u64, event: Option<usize>) -> Result<String, Failure> {
+    pub async fn receipt(&self, position: u64, event: Option<usize>) -> Result<String, ApiError> {
         let receipts = self.receipts(BTreeSet::from([position])).await?;
         let Some(number) = event else { return Ok(joined_text(&receipts)) };
         let partial_receipt = receipts.first().and_then(|receipt| receipt.disclose_only(number));
-        let missing = || Failure::NotFound { what: "event", id: number.to_string() };
+        let missing = || ApiError::NotFound { what: "event", id: number.to_string() };
         Ok(partial_receipt.ok_or_else(missing)?.to_string())
     }
 
@@ -281,7 +281,7 @@ impl Application {
         &self,
         caller: &Caller,
         transfer: TransferId,
-    ) -> Result<String, Failure> {
+    ) -> Result<String, ApiError> {
         static ENTRIES: &[Detail] = &[Detail::Entries(transfer_streams)];
         let item = self.item(caller, &TRANSFERS, ENTRIES, transfer.to_string()).await?;
         let entries = item.get("entries").and_then(Value::as_array).into_iter().flatten();
@@ -290,17 +290,17 @@ impl Application {
     }
 
     /// Returns the receipts of entries, all with the same checkpoint.
-    async fn receipts(&self, positions: BTreeSet<u64>) -> Result<Vec<Receipt>, Failure> {
+    async fn receipts(&self, positions: BTreeSet<u64>) -> Result<Vec<Receipt>, ApiError> {
         let log = self.bus().log();
         let missing =
-            |position: &u64| Failure::NotFound { what: "entry", id: position.to_string() };
+            |position: &u64| ApiError::NotFound { what: "entry", id: position.to_string() };
         let existing = 1..=log.head().position.get();
         if let Some(position) = positions.iter().find(|position| !existing.contains(position)) {
             return Err(missing(position));
         }
         let last = positions.last().copied().unwrap_or_default();
         let checkpoint = self.checkpoints().publish(last).await;
-        let checkpoint = checkpoint.map_err(|error| Failure::Unavailable(error.to_string()))?;
+        let checkpoint = checkpoint.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         let mut receipts = Vec::new();
         for number in &positions {
             let position = Position::new(*number).ok_or_else(|| missing(number))?;
@@ -313,9 +313,9 @@ impl Application {
     }
 }
 
-fn append_entry(bundle: &mut Vec<u8>, record: &Record) -> Result<(), Failure> {
+fn append_entry(bundle: &mut Vec<u8>, record: &Record) -> Result<(), ApiError> {
     let length = u16::try_from(record.bytes.len()).map_err(|_long| {
-        Failure::Corrupt(format!("entry {} is too long for a bundle", record.entry.position))
+        ApiError::Corrupt(format!("entry {} is too long for a bundle", record.entry.position))
     })?;
     bundle.extend(length.to_be_bytes());
     bundle.extend(&record.bytes);
@@ -326,9 +326,9 @@ fn create_receipt(
     record: &Record,
     inclusion_proof: Vec<Digest>,
     checkpoint: &CosignedCheckpoint,
-) -> Result<Receipt, Failure> {
+) -> Result<Receipt, ApiError> {
     let corrupt =
-        |reason: String| Failure::Corrupt(format!("the receipt can't be created: {reason}"));
+        |reason: String| ApiError::Corrupt(format!("the receipt can't be created: {reason}"));
     let note = checkpoint.text.parse().map_err(|error: NoteError| corrupt(error.to_string()))?;
     // Positions count from 1, the leaves of the tree from 0.
     let index = record.entry.position.get().saturating_sub(1);

@@ -66,7 +66,7 @@ use tokio::{sync::Mutex, time::Instant};
 use self::quota::DailyQuotas;
 use crate::{
     authorization::Authorization, caller::Caller, config::Limits, controls::Controls,
-    failure::Failure,
+    failure::ApiError,
 };
 
 /// All operations of the API that are rows beside their functions.
@@ -189,7 +189,7 @@ impl Application {
         idempotency: IdempotentRequest,
         command: Command,
         response: serde_json::Value,
-    ) -> Result<Outcome, Failure> {
+    ) -> Result<Outcome, ApiError> {
         let key = idempotency.into_key(caller);
         // A repeated request creates nothing, so it gets its response even if the quota is used up.
         if let Err(spent) = self.0.quotas.take(caller, &command)
@@ -218,14 +218,14 @@ impl Application {
         idempotency: IdempotentRequest,
         command: Command,
         response: serde_json::Value,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         self.stop_if_corrupt(parse_response(
             self.execute(caller, idempotency, command, response).await?,
         ))
     }
 
     /// Reads from the projections, after they contain all entries that the log has now.
-    async fn read<T, F>(&self, ask: F) -> Result<T, Failure>
+    async fn read<T, F>(&self, ask: F) -> Result<T, ApiError>
     where
         T: Send + 'static,
         F: FnOnce(&View<'_>) -> Result<T, QueryError> + Send + 'static,
@@ -237,10 +237,10 @@ impl Application {
     }
 
     /// Stops the server if the error says that something is corrupt.
-    fn stop_if_corrupt<T, E: Into<Failure>>(&self, result: Result<T, E>) -> Result<T, Failure> {
+    fn stop_if_corrupt<T, E: Into<ApiError>>(&self, result: Result<T, E>) -> Result<T, ApiError> {
         result.map_err(|error| {
             let failure = error.into();
-            if let Failure::Corrupt(reason) = &failure {
+            if let ApiError::Corrupt(reason) = &failure {
                 self.worker().fail(reason.clone());
             }
             failure
@@ -249,11 +249,11 @@ impl Application {
 }
 
 /// Adds the entry's position to the stored response.
-fn parse_response<T: DeserializeOwned>(outcome: Outcome) -> Result<T, Failure> {
+fn parse_response<T: DeserializeOwned>(outcome: Outcome) -> Result<T, ApiError> {
     let mut response = outcome.subject;
     if let Some(fields) = response.as_object_mut() {
         fields.insert("position".to_owned(), outcome.position.into());
     }
     serde_json::from_value(response)
-        .map_err(|error| Failure::Corrupt(format!("a stored response is corrupt: {error}")))
+        .map_err(|error| ApiError::Corrupt(format!("a stored response is corrupt: {error}")))
 }

@@ -23,7 +23,7 @@ use strongroom_transport::codes::{CodeError, Scan};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Failure, Operation,
+    ApiError, Application, Call, Operation,
     operation::{get_with_query, post},
     views,
 };
@@ -131,12 +131,12 @@ impl Application {
     async fn offline_session_medium(
         self,
         call: Call<Medium>,
-    ) -> Result<views::OfflineSessionMedium, Failure> {
+    ) -> Result<views::OfflineSessionMedium, ApiError> {
         let signer: SignerId = call.id()?;
         let medium = call.request;
         let (last_read, overlap, approval_times) = self.bus().read(|state| {
             if !state.governance.in_force()?.is_offline(signer) {
-                return Err(Failure::NotFound { what: "offline signer", id: signer.to_string() });
+                return Err(ApiError::NotFound { what: "offline signer", id: signer.to_string() });
             }
             let offline_session =
                 state.signers.get(&signer).and_then(|signer| signer.offline_session.as_ref());
@@ -149,7 +149,7 @@ impl Application {
         // least an overlap of 1, which is more than half of the witnesses.
         if self.checkpoints().wait_until_witnessed(end, overlap).await.is_err() {
             let covered = self.checkpoints().wait_until_witnessed(end, 1).await;
-            covered.map_err(|error| Failure::Unavailable(error.to_string()))?;
+            covered.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         }
         let after = medium.after.unwrap_or(last_read);
         let mut checkpoints = self.checkpoints().for_medium(after);
@@ -164,7 +164,7 @@ impl Application {
     async fn record_offline_session(
         self,
         call: Call<RecordOfflineSession>,
-    ) -> Result<views::OfflineSessionRecorded, Failure> {
+    ) -> Result<views::OfflineSessionRecorded, ApiError> {
         let Call { caller, request: RecordOfflineSession(completed_session), idempotency, .. } =
             call;
         let page = self.bus().log().read_from(completed_session.head.position, 1).await;

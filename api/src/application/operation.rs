@@ -14,7 +14,7 @@ use utoipa::{
     openapi::{RefOr, Schema},
 };
 
-use super::{Application, Caller, Failure, IdempotentRequest};
+use super::{ApiError, Application, Caller, IdempotentRequest};
 use crate::authorization::{LoadShedding, Permission, READERS};
 
 /// What a caller sends. `T` is the body, or the query of an operation that only reads.
@@ -29,19 +29,19 @@ pub struct Call<T = ()> {
 
 impl<T> Call<T> {
     /// Reads the id in the path.
-    pub fn id<I: FromStr<Err: Display>>(&self) -> Result<I, Failure> {
-        self.in_path.parse().map_err(|error: I::Err| Failure::Malformed(error.to_string()))
+    pub fn id<I: FromStr<Err: Display>>(&self) -> Result<I, ApiError> {
+        self.in_path.parse().map_err(|error: I::Err| ApiError::Malformed(error.to_string()))
     }
 }
 
 pub(crate) type Run = Arc<
-    dyn Fn(Application, Call<Vec<u8>>) -> BoxFuture<'static, Result<Vec<u8>, Failure>>
+    dyn Fn(Application, Call<Vec<u8>>) -> BoxFuture<'static, Result<Vec<u8>, ApiError>>
         + Send
         + Sync,
 >;
 
 /// Reads from the body which permission its request needs.
-pub(super) type PermissionInBody = fn(&[u8]) -> Result<String, Failure>;
+pub(super) type PermissionInBody = fn(&[u8]) -> Result<String, ApiError>;
 
 /// A type, as the OpenAPI document describes it.
 #[derive(Clone)]
@@ -102,7 +102,7 @@ pub(super) fn get<R, F>(
 ) -> Operation
 where
     R: Serialize + ToSchema,
-    F: Future<Output = Result<R, Failure>> + Send + 'static,
+    F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
     Operation::new(name, path, |_| Ok(()), run)
 }
@@ -116,11 +116,11 @@ pub(super) fn get_with_query<Q, R, F>(
 where
     Q: DeserializeOwned + IntoParams + 'static,
     R: Serialize + ToSchema,
-    F: Future<Output = Result<R, Failure>> + Send + 'static,
+    F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
     let read = |query: &[u8]| {
         serde_urlencoded::from_bytes(query)
-            .map_err(|error| Failure::Malformed(format!("the query: {error}")))
+            .map_err(|error| ApiError::Malformed(format!("the query: {error}")))
     };
     let query = Q::into_params(|| None).iter().map(|parameter| json!(parameter)).collect();
     Operation { query, ..Operation::new(name, path, read, run) }
@@ -136,7 +136,7 @@ pub(super) fn post<B, R, F>(
 where
     B: DeserializeOwned + ToSchema + 'static,
     R: Serialize + ToSchema,
-    F: Future<Output = Result<R, Failure>> + Send + 'static,
+    F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
     let operation = Operation::new(name, path, read_json, run).changing();
     Operation { body: Some(DocumentedType::new::<B>()), ..operation }
@@ -150,21 +150,21 @@ pub(super) fn post_without_body<R, F>(
 ) -> Operation
 where
     R: Serialize + ToSchema,
-    F: Future<Output = Result<R, Failure>> + Send + 'static,
+    F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
     // Some clients always send a body.
     let read = |body: &[u8]| {
         if body.is_empty() || read_json::<Map<String, Value>>(body)?.is_empty() {
             return Ok(());
         }
-        Err(Failure::Malformed("this route takes no body, or `{}`".to_owned()))
+        Err(ApiError::Malformed("this route takes no body, or `{}`".to_owned()))
     };
     Operation::new(name, path, read, run).changing()
 }
 
-pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
+pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(bytes).map_err(|error| {
-        Failure::Malformed(format!("the body isn't what this route expects: {error}"))
+        ApiError::Malformed(format!("the body isn't what this route expects: {error}"))
     })
 }
 
@@ -173,12 +173,12 @@ impl Operation {
     fn new<T: 'static, R, F>(
         name: &'static str,
         path: &'static str,
-        read: fn(&[u8]) -> Result<T, Failure>,
+        read: fn(&[u8]) -> Result<T, ApiError>,
         run: impl Fn(Application, Call<T>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         R: Serialize + ToSchema,
-        F: Future<Output = Result<R, Failure>> + Send + 'static,
+        F: Future<Output = Result<R, ApiError>> + Send + 'static,
     {
         let run: Run = Arc::new(move |application, call| {
             let Call { caller, request, idempotency, in_path } = call;
@@ -186,7 +186,7 @@ impl Operation {
                 .map(|request| run(application, Call { caller, request, idempotency, in_path }));
             Box::pin(async move {
                 serde_json::to_vec(&running?.await?)
-                    .map_err(|error| Failure::Corrupt(format!("a response isn't JSON: {error}")))
+                    .map_err(|error| ApiError::Corrupt(format!("a response isn't JSON: {error}")))
             })
         });
         Self {

@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_eventlog::PAYLOAD_LIMIT;
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     operation::{post, read_json},
     views,
 };
@@ -54,17 +54,17 @@ pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
     Subject::KINDS.iter().filter(|kind| !WITH_OWN_ROUTES.contains(&kind.name))
 }
 
-fn permission_name(body: &[u8]) -> Result<String, Failure> {
+fn permission_name(body: &[u8]) -> Result<String, ApiError> {
     let OpenProposal { subject, .. } = read_json(body)?;
     let is_book_transfer = matches!(subject, Subject::BookTransfer(_));
     let max_bytes = if is_book_transfer { MAX_BOOK_TRANSFER_BYTES } else { MAX_OTHER_BYTES };
     if body.len() > max_bytes && !matches!(subject, Subject::PolicyChange(_)) {
-        return Err(Failure::TooLarge);
+        return Err(ApiError::TooLarge);
     }
     let name = subject.name();
     if WITH_OWN_ROUTES.contains(&name) {
         let reason = format!("a proposal of the kind `{name}` has a route of its own");
-        return Err(Failure::Malformed(reason));
+        return Err(ApiError::Malformed(reason));
     }
     Ok(format!("propose_{name}"))
 }
@@ -73,7 +73,7 @@ impl Application {
     async fn open_proposal(
         self,
         call: Call<OpenProposal>,
-    ) -> Result<views::ProposalOpened, Failure> {
+    ) -> Result<views::ProposalOpened, ApiError> {
         let OpenProposal { subject, expires_in_s } = call.request;
         let subject = self.complete(subject).await?;
         self.propose(&call.caller, call.idempotency, subject, expires_in_s).await
@@ -86,7 +86,7 @@ impl Application {
         idempotency: IdempotentRequest,
         subject: Subject,
         expires_in_s: Option<u64>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let ordered = subject.proposal_id();
         let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let expires_at = self.expiry(expires_in_s);
@@ -94,16 +94,16 @@ impl Application {
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let result = self.respond(caller, idempotency, command, response).await;
         if ordered.is_some()
-            && let Err(Failure::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. })) =
+            && let Err(ApiError::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. })) =
                 result
         {
-            return Err(Failure::AlreadyProposed { refusal, proposal });
+            return Err(ApiError::AlreadyProposed { refusal, proposal });
         }
         result
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.
-    async fn complete(&self, mut subject: Subject) -> Result<Subject, Failure> {
+    async fn complete(&self, mut subject: Subject) -> Result<Subject, ApiError> {
         if let Subject::PolicyChange(policy) = &mut subject {
             canonicalize(policy)?;
             self.check_new_tokens(policy).await?;
@@ -114,7 +114,7 @@ impl Application {
         if let Subject::HoldDeposit(hold_deposit) = &mut subject {
             let address =
                 parse_address(self.network_of(hold_deposit.deposit)?, hold_deposit.to.as_str());
-            hold_deposit.to = address.map_err(|error| Failure::Address(format!("to: {error}")))?;
+            hold_deposit.to = address.map_err(|error| ApiError::Address(format!("to: {error}")))?;
         }
         if let Subject::ConfirmOnChain(confirmation) = &mut subject
             && confirmation.content == Digest::ZERO
@@ -132,7 +132,7 @@ impl Application {
         Ok(subject)
     }
 
-    fn network_of(&self, deposit: DepositId) -> Result<Network, Failure> {
+    fn network_of(&self, deposit: DepositId) -> Result<Network, ApiError> {
         let network = self.bus().read(|state| {
             let seen = state.deposits.get(&deposit).and_then(Deposit::seen);
             // For a finalized deposit, the account that holds its money says the asset instead.
@@ -141,18 +141,18 @@ impl Application {
                 seen.map(|seen| seen.asset).or_else(|| account().map(|account| account.asset))?;
             Some(asset.network())
         });
-        network.ok_or_else(|| Failure::NotFound { what: "deposit", id: deposit.to_string() })
+        network.ok_or_else(|| ApiError::NotFound { what: "deposit", id: deposit.to_string() })
     }
 
     /// Refuses tokens that wallets can't hold, because none can be removed from the policy later. Only a node can
     /// tell, so a token of a network for which the server has none is not checked.
-    async fn check_new_tokens(&self, policy: &Policy) -> Result<(), Failure> {
+    async fn check_new_tokens(&self, policy: &Policy) -> Result<(), ApiError> {
         let admitted = self.bus().read(State::tokens);
         for (asset, token) in &policy.tokens.0 {
             let node = self.0.parts.nodes.node(asset.network());
             let Some(node) = node.filter(|_| !admitted.0.contains_key(asset)) else { continue };
             let why = node.why_unsupported(token).await;
-            if let Some(why) = why.map_err(|error| Failure::Unavailable(error.to_string()))? {
+            if let Some(why) = why.map_err(|error| ApiError::Unavailable(error.to_string()))? {
                 let reason = reasons::token_not_admissible(*asset).with_diagnostic(why);
                 return Err(Refusal::new(ErrorCode::PolicyInvalid, reason).into());
             }

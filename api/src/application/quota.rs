@@ -8,7 +8,7 @@ use serde::Serialize;
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{Command, UserId, proposal::Subject};
 
-use super::{Caller, Failure};
+use super::{ApiError, Caller};
 use crate::{caller::Credential, config::Limits};
 
 const DAY_S: u32 = 86_400;
@@ -41,7 +41,7 @@ impl DailyQuotas {
     }
 
     /// Counts a command that creates something. Others, such as votes on proposals, are never refused.
-    pub(super) fn take(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
+    pub(super) fn take(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
         let Some(count) = NonZeroU32::new(created(command)) else { return Ok(()) };
         let quota = if caller.clients.is_some() { &self.some_clients } else { &self.all_clients };
         quota.take(caller, count, matches!(command, Command::Freeze(_)))
@@ -56,7 +56,7 @@ impl DailyQuota {
         Self { per_day, setting, callers }
     }
 
-    fn take(&self, caller: &Caller, count: NonZeroU32, is_freeze: bool) -> Result<(), Failure> {
+    fn take(&self, caller: &Caller, count: NonZeroU32, is_freeze: bool) -> Result<(), ApiError> {
         // Otherwise a long policy could never be proposed.
         let count = count.min(self.per_day);
         if self.callers.len() > MAX_CALLERS {
@@ -71,7 +71,7 @@ impl DailyQuota {
         tracing::warn!(user = %caller.user, setting, "a caller has created too much");
         let seconds =
             u64::from(DAY_S).saturating_mul(count.get().into()).div_ceil(per_day.get().into());
-        Err(Failure::QuotaExceeded { per_day, setting, seconds })
+        Err(ApiError::QuotaExceeded { per_day, setting, seconds })
     }
 }
 

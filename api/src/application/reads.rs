@@ -11,7 +11,7 @@ use strongroom_projections::{
 use tokio::time::Instant;
 
 use super::{
-    Application, CONSISTENT_WITHIN, Caller, Failure, Operation, ReasonPresenter,
+    ApiError, Application, CONSISTENT_WITHIN, Caller, Operation, ReasonPresenter,
     details::{Detail, PARENT, added_to, key_column},
     operation::get,
     presenter::reason_columns,
@@ -44,15 +44,15 @@ pub struct Paging {
 }
 
 impl Paging {
-    pub(super) fn limit(self) -> Result<u32, Failure> {
+    pub(super) fn limit(self) -> Result<u32, ApiError> {
         let limit = self.limit.unwrap_or(100);
         if (1..=PAGE_LIMIT).contains(&limit) {
             return Ok(limit);
         }
-        Err(Failure::Malformed(format!("limit can't be {limit}: use 1 to {PAGE_LIMIT}")))
+        Err(ApiError::Malformed(format!("limit can't be {limit}: use 1 to {PAGE_LIMIT}")))
     }
 
-    pub fn page(self) -> Result<Page, Failure> {
+    pub fn page(self) -> Result<Page, ApiError> {
         let newest_first = self.newest_first.unwrap_or(false);
         Ok(Page { limit: self.limit()?, after: self.after, newest_first })
     }
@@ -66,7 +66,7 @@ impl Application {
         projection: &'static Projection,
         filter: Filter,
         page: Page,
-    ) -> Result<(Vec<Row>, Option<u64>), Failure> {
+    ) -> Result<(Vec<Row>, Option<u64>), ApiError> {
         let filter = filter.for_clients(caller.clients.clone());
         let application = self.clone();
         let has_reasons = reason_columns(projection).next().is_some();
@@ -85,9 +85,9 @@ impl Application {
         &self,
         caller: &Caller,
         projection: &'static Projection,
-    ) -> Result<Row, Failure> {
+    ) -> Result<Row, ApiError> {
         let (rows, _) = self.rows(caller, projection, Filter::default(), Page::newest(1)).await?;
-        let missing = || Failure::NotFound { what: projection.row, id: "of this log".to_owned() };
+        let missing = || ApiError::NotFound { what: projection.row, id: "of this log".to_owned() };
         rows.into_iter().next().ok_or_else(missing)
     }
 
@@ -97,7 +97,7 @@ impl Application {
         caller: &Caller,
         projection: &'static Projection,
         id: impl std::fmt::Display,
-    ) -> Result<Row, Failure> {
+    ) -> Result<Row, ApiError> {
         let id = id.to_string();
         let filter =
             Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
@@ -105,7 +105,7 @@ impl Application {
         let head = self.bus().log().head().position.get();
         projections.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
         let row = self.stop_if_corrupt(projections.find_applied(projection, &filter).await)?;
-        let mut row = row.ok_or(Failure::NotFound { what: projection.row, id })?;
+        let mut row = row.ok_or(ApiError::NotFound { what: projection.row, id })?;
         let has_reasons = reason_columns(projection).any(|column| !row.get(column.name).is_null());
         let presenter = self.presenter_with(caller, has_reasons).await;
         self.stop_if_corrupt(self.add_fields(&presenter, projection, &mut row))?;
@@ -119,7 +119,7 @@ impl Application {
         projection: &'static Projection,
         details: &'static [Detail],
         id: String,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Value, ApiError> {
         let filter =
             Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
         let application = self.clone();
@@ -133,7 +133,7 @@ impl Application {
             }
             application.with_details(&presenter, view, projection, details, row).map(Some)
         });
-        item.await?.ok_or(Failure::NotFound { what: projection.row, id })
+        item.await?.ok_or(ApiError::NotFound { what: projection.row, id })
     }
 
     /// Returns an object with the row and each of its details, by name.
@@ -209,10 +209,10 @@ impl Application {
     }
 
     /// Reads a transfer, if the caller may see it.
-    pub(super) async fn transfer(&self, caller: &Caller, id: TransferId) -> Result<Row, Failure> {
+    pub(super) async fn transfer(&self, caller: &Caller, id: TransferId) -> Result<Row, ApiError> {
         let row = self.row(caller, &TRANSFERS, id).await?;
         let account = self.stop_if_corrupt(row.read("account"))?;
-        let missing = || Failure::NotFound { what: "transaction", id: id.to_string() };
+        let missing = || ApiError::NotFound { what: "transaction", id: id.to_string() };
         Self::require_client(caller, self.client_of(account), missing)?;
         Ok(row)
     }
@@ -222,7 +222,7 @@ impl Application {
         clippy::redundant_closure_for_method_calls,
         reason = "a method's path is not general enough in the view's lifetime"
     )]
-    pub async fn balances(&self) -> Result<Vec<views::TrialBalance>, Failure> {
+    pub async fn balances(&self) -> Result<Vec<views::TrialBalance>, ApiError> {
         let balances = self.read(|view| view.balances()).await?;
         Ok(balances.into_iter().map(views::TrialBalance::from).collect())
     }
@@ -234,8 +234,8 @@ impl Application {
     pub(super) fn require_client(
         caller: &Caller,
         client: Option<ClientId>,
-        missing: impl FnOnce() -> Failure,
-    ) -> Result<(), Failure> {
+        missing: impl FnOnce() -> ApiError,
+    ) -> Result<(), ApiError> {
         let is_visible =
             |clients: &BTreeSet<ClientId>| client.is_some_and(|id| clients.contains(&id));
         // Callers without limits learn from the operation itself that there is nothing.
@@ -246,8 +246,8 @@ impl Application {
         &self,
         caller: &Caller,
         account: AccountId,
-    ) -> Result<(), Failure> {
-        let missing = || Failure::NotFound { what: "account", id: account.to_string() };
+    ) -> Result<(), ApiError> {
+        let missing = || ApiError::NotFound { what: "account", id: account.to_string() };
         Self::require_client(caller, self.client_of(account), missing)
     }
 

@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 use utoipa::ToSchema;
 
-use super::{Application, Call, Failure, Operation, operation::post, views};
+use super::{ApiError, Application, Call, Operation, operation::post, views};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -84,7 +84,7 @@ impl Application {
     async fn seal_reserves(
         self,
         call: Call<SealReserves>,
-    ) -> Result<views::ReservesClosed, Failure> {
+    ) -> Result<views::ReservesClosed, ApiError> {
         let SealReserves { epoch, unproven, hidden } = call.request;
         let user = call.caller.user;
         let command = Command::SealReserves { epoch, unproven, hidden, user };
@@ -94,7 +94,7 @@ impl Application {
     async fn abort_reserves(
         self,
         call: Call<AbortReserves>,
-    ) -> Result<views::ReservesClosed, Failure> {
+    ) -> Result<views::ReservesClosed, ApiError> {
         let AbortReserves { epoch, reason } = call.request;
         let aborted = reserves::Aborted { epoch, user: call.caller.user, reason };
         let command = Command::AbortReserves(aborted);
@@ -104,7 +104,7 @@ impl Application {
     async fn remark_reserves(
         self,
         call: Call<RemarkReserves>,
-    ) -> Result<views::ReservesRemarked, Failure> {
+    ) -> Result<views::ReservesRemarked, ApiError> {
         let RemarkReserves { epoch, remark, reason } = call.request;
         let remarked = reserves::Remarked { epoch, user: call.caller.user, remark, reason };
         let command = Command::RemarkReserves(remarked);

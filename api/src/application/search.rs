@@ -5,7 +5,7 @@ use strongroom_chains::parse_address;
 use strongroom_domain::{Network, policy::Destination};
 
 use super::{
-    Application, Call, Caller, Failure, Operation, details::key_column, operation::get_with_query,
+    ApiError, Application, Call, Caller, Operation, details::key_column, operation::get_with_query,
     views,
 };
 
@@ -49,7 +49,7 @@ impl Application {
         &self,
         caller: &Caller,
         request: &LookFor,
-    ) -> Result<Vec<views::SearchResult>, Failure> {
+    ) -> Result<Vec<views::SearchResult>, ApiError> {
         let texts = as_written(request.text.trim());
         let clients = caller.clients.clone();
         // Destinations belong to no client, so callers that are limited to some clients don't find them.

@@ -6,7 +6,7 @@ use strongroom_domain::AccountId;
 use strongroom_projections::{ACCOUNTS, POSTINGS, Page, Row, StatementScope};
 use utoipa::ToSchema;
 
-use super::{Application, Caller, Failure, views};
+use super::{ApiError, Application, Caller, views};
 
 /// The money that an account received and paid on some days.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -37,9 +37,9 @@ impl Application {
         caller: &Caller,
         scope: StatementScope,
         page: Page,
-    ) -> Result<AccountStatement, Failure> {
+    ) -> Result<AccountStatement, ApiError> {
         if scope.from.zip(scope.to).is_some_and(|(from, to)| from > to) {
-            return Err(Failure::Malformed("`from` can't be later than `to`".to_owned()));
+            return Err(ApiError::Malformed("`from` can't be later than `to`".to_owned()));
         }
         let account = self.row(caller, &ACCOUNTS, scope.account).await?;
         let mut statement = self.read(move |view| view.statement(scope, page)).await?;
@@ -66,9 +66,9 @@ impl Application {
         caller: &Caller,
         position: u64,
         number: usize,
-    ) -> Result<String, Failure> {
+    ) -> Result<String, ApiError> {
         let missing =
-            || Failure::NotFound { what: "posting", id: format!("{number} of entry {position}") };
+            || ApiError::NotFound { what: "posting", id: format!("{number} of entry {position}") };
         let posting = self.read(move |view| view.posting(position, number)).await?;
         let posting = posting.ok_or_else(missing)?;
         let account: AccountId = self.stop_if_corrupt(posting.read("account"))?;

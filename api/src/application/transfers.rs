@@ -22,7 +22,7 @@ use strongroom_store::Position;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, Operation, calls,
+    ApiError, Application, Call, Caller, Operation, calls,
     operation::{post, post_without_body},
     parse_response, views,
 };
@@ -102,12 +102,12 @@ pub(super) fn operations() -> Vec<Operation> {
 
 impl Application {
     /// Checks what needs neither the policy nor a node. [`Self::complete_intent`] adds the rest.
-    fn intent(&self, caller: &Caller, request: &RequestTransaction) -> Result<Intent, Failure> {
+    fn intent(&self, caller: &Caller, request: &RequestTransaction) -> Result<Intent, ApiError> {
         self.require_account(caller, request.account)?;
         let network = self.bus().read(|state| state.network_of(request.wallet));
         let network = network.unwrap_or_else(|| request.asset.network());
         let payable = strongroom_chains::payable(network, &request.destination)
-            .map_err(|error| Failure::Address(format!("destination: {error}")))?;
+            .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
         if let Some((_, amount)) =
             payable.asks.as_ref().filter(|(_, invoice_amount)| *invoice_amount != request.amount)
         {
@@ -127,7 +127,7 @@ impl Application {
             (Some(_), None) | (None, Some(_)) => {
                 let reason =
                     "send both `external_id` and `order_date`, the day of the order, or neither";
-                return Err(Failure::Malformed(reason.to_owned()));
+                return Err(ApiError::Malformed(reason.to_owned()));
             }
         };
         Ok(Intent {
@@ -155,7 +155,7 @@ impl Application {
         caller: &Caller,
         request: &RequestTransaction,
         mut intent: Intent,
-    ) -> Result<Intent, Failure> {
+    ) -> Result<Intent, ApiError> {
         let call = self.bus().read(|state| {
             calls::complete(state, request.call.as_ref(), intent.asset, &intent.destination)
         })?;
@@ -179,7 +179,7 @@ impl Application {
         &self,
         caller: &Caller,
         request: RequestTransaction,
-    ) -> Result<views::TransferPreview, Failure> {
+    ) -> Result<views::TransferPreview, ApiError> {
         let draft = self.intent(caller, &request)?;
         let intent = self.complete_intent(caller, &request, draft).await?;
         let transfer = intent.transfer;
@@ -223,7 +223,7 @@ impl Application {
     async fn request_transfer(
         self,
         call: Call<RequestTransaction>,
-    ) -> Result<views::TransactionRequested, Failure> {
+    ) -> Result<views::TransactionRequested, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let mut intent = self.intent(&caller, &request)?;
         let transfer = intent.transfer;
@@ -252,26 +252,26 @@ impl Application {
     }
 
     /// Reads the refusal from the log.
-    async fn recorded_refusal(&self, outcome: &Outcome) -> Result<Failure, Failure> {
-        let missing = || Failure::Corrupt("the log lacks a refusal that was recorded".to_owned());
+    async fn recorded_refusal(&self, outcome: &Outcome) -> Result<ApiError, ApiError> {
+        let missing = || ApiError::Corrupt("the log lacks a refusal that was recorded".to_owned());
         let position = outcome.position.and_then(Position::new).ok_or_else(missing)?;
         let page = self.bus().log().read_from(position, 1).await?;
         let entry = recorded(page.first().ok_or_else(missing)?);
-        let entry = entry.map_err(|error| Failure::Corrupt(error.to_string()))?;
+        let entry = entry.map_err(|error| ApiError::Corrupt(error.to_string()))?;
         for happened in entry.events {
             if let (Stream::Transfer(transfer), Event::Transfer(TransferEvent::Refused(refused))) =
                 happened
             {
                 self.metrics().command(Some(refused.code.id()));
                 let refusal = Refusal::new(refused.code, refused.reason);
-                return Ok(Failure::RefusedAndRecorded { refusal, transfer });
+                return Ok(ApiError::RefusedAndRecorded { refusal, transfer });
             }
         }
         Err(missing())
     }
 
     /// Only before the first attempt.
-    async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCanceled, Failure> {
+    async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCanceled, ApiError> {
         let id: TransferId = call.id()?;
         let Call { caller, idempotency, .. } = call;
         let row = self.transfer(&caller, id).await?;
@@ -304,7 +304,7 @@ impl Application {
     }
 
     /// Refused before the approval, and if the transfer will never be signed.
-    async fn report_signing(self, call: Call) -> Result<views::Signing, Failure> {
+    async fn report_signing(self, call: Call) -> Result<views::Signing, ApiError> {
         let id: TransferId = call.id()?;
         let row = self.transfer(&call.caller, id).await?;
         let state = row.text("state").to_owned();
@@ -341,9 +341,9 @@ impl Application {
 
 /// Adds the transfer's id if the request was refused because that transfer has used its external
 /// ID.
-fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
-    if let Failure::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. }) = failure {
-        return Failure::RefusedAndRecorded { refusal, transfer };
+fn naming_transfer(failure: ApiError, transfer: TransferId) -> ApiError {
+    if let ApiError::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. }) = failure {
+        return ApiError::RefusedAndRecorded { refusal, transfer };
     }
     failure
 }
@@ -371,9 +371,9 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
 }
 
 /// Refuses payments that nodes don't relay, because they would wait forever.
-fn check_relayed(intent: &Intent) -> Result<(), Failure> {
+fn check_relayed(intent: &Intent) -> Result<(), ApiError> {
     let least = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
-        .map_err(|error| Failure::Address(format!("destination: {error}")))?;
+        .map_err(|error| ApiError::Address(format!("destination: {error}")))?;
     let arrives = intent.amount_after_fee(intent.max_fee)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < least && !arrives.is_zero() {
@@ -441,7 +441,7 @@ impl Application {
     async fn propose_recovery_action(
         self,
         call: Call<ProposeRecoveryAction>,
-    ) -> Result<views::ProposalOpened, Failure> {
+    ) -> Result<views::ProposalOpened, ApiError> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;

@@ -9,7 +9,7 @@ use strongroom_domain::{
     usage::VelocityGroup,
 };
 
-use super::{Application, Call, Failure, Operation, operation::get_with_query, views};
+use super::{ApiError, Application, Call, Operation, operation::get_with_query, views};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -43,7 +43,7 @@ struct ReadLimits {
 
 impl Application {
     /// Returns the limits of the groups that `Usage::groups` lists, and those of `client`.
-    pub fn limits_used(&self, client: Option<ClientId>) -> Result<Vec<views::LimitUsed>, Failure> {
+    pub fn limits_used(&self, client: Option<ClientId>) -> Result<Vec<views::LimitUsed>, ApiError> {
         let now = self.bus().now();
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;

@@ -23,7 +23,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
     freezes::StatedReason,
     operation::{get, post},
     views,
@@ -106,7 +106,7 @@ struct OpenAccount {
 }
 
 impl Application {
-    async fn open_account(self, call: Call<OpenAccount>) -> Result<views::AccountOpened, Failure> {
+    async fn open_account(self, call: Call<OpenAccount>) -> Result<views::AccountOpened, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         // A caller that is limited to some clients can't add another one.
         Self::require_client(&caller, request.client, || {
@@ -119,7 +119,7 @@ impl Application {
                     || state.clients.status(client).is_some()
             })
         {
-            return Err(Failure::NotFound { what: "client", id: client.to_string() });
+            return Err(ApiError::NotFound { what: "client", id: client.to_string() });
         }
         let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
@@ -143,7 +143,10 @@ impl Application {
     }
 
     /// The institution responds by the channel that it has agreed on with its supervisor.
-    async fn request_name(self, call: Call<StatedReason>) -> Result<views::NameRequested, Failure> {
+    async fn request_name(
+        self,
+        call: Call<StatedReason>,
+    ) -> Result<views::NameRequested, ApiError> {
         let account: AccountId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let requested = NameRequested { user: caller.user, reason: request.reason };
@@ -187,7 +190,7 @@ impl Application {
     async fn create_wallet(
         self,
         call: Call<CreateWallet>,
-    ) -> Result<views::WalletCreated, Failure> {
+    ) -> Result<views::WalletCreated, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
         let CreateWallet { network, key, tier, label } = request;
         let tier = tier.unwrap_or(Tier::Hot);
@@ -213,7 +216,7 @@ impl Application {
     async fn derive_address(
         self,
         call: Call<DeriveAddress>,
-    ) -> Result<views::AddressGiven, Failure> {
+    ) -> Result<views::AddressGiven, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.require_account(&caller, request.account)?;
@@ -223,7 +226,7 @@ impl Application {
         if has_node != amount.is_some() {
             let reason = "`amount` says how many satoshis an invoice asks for: it must be there \
                            for an invoice, and not for an address on a chain";
-            return Err(Failure::Malformed(reason.to_owned()));
+            return Err(ApiError::Malformed(reason.to_owned()));
         }
         let given = self.give_address(&caller, idempotency, wallet, &request, has_node).await?;
         match network.zip(amount) {
@@ -239,7 +242,7 @@ impl Application {
         wallet: WalletId,
         request: &DeriveAddress,
         has_node: bool,
-    ) -> Result<views::AddressGiven, Failure> {
+    ) -> Result<views::AddressGiven, ApiError> {
         let _turn = self.0.deriving.lock().await;
         // One address is enough at our own node, because it can have many invoices.
         let existing_path =
@@ -263,7 +266,7 @@ impl Application {
         network: Network,
         amount: Amount,
         given: views::AddressGiven,
-    ) -> Result<views::AddressGiven, Failure> {
+    ) -> Result<views::AddressGiven, ApiError> {
         let room = self.bus().read(|state| node_headroom(state, wallet))?;
         if amount > room {
             let asset = network.native_asset();
@@ -277,12 +280,12 @@ impl Application {
 
         let node = self.0.parts.nodes.node(network);
         let node = node
-            .ok_or_else(|| Failure::Unavailable(format!("no node of {network} is configured")))?;
+            .ok_or_else(|| ApiError::Unavailable(format!("no node of {network} is configured")))?;
         let to = self.stop_if_corrupt(given.address.parse().map_err(|error: AddressError| {
-            Failure::Corrupt(format!("the log has no address there: {error}"))
+            ApiError::Corrupt(format!("the log has no address there: {error}"))
         }))?;
         let invoice = node.request_payment(&to, amount).await;
-        let invoice = invoice.map_err(|error| Failure::Unavailable(error.to_string()))?;
+        let invoice = invoice.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         let expires_at = invoice.as_ref().map(|invoice| invoice.expires_at.to_string());
         let invoice = invoice.map(|invoice| invoice.text);
         Ok(views::AddressGiven { invoice, invoice_expires_at: expires_at, ..given })
@@ -293,7 +296,7 @@ impl Application {
         &self,
         wallet: WalletId,
         account: AccountId,
-    ) -> Result<Option<AddressPath>, Failure> {
+    ) -> Result<Option<AddressPath>, ApiError> {
         let mut filter = Filter::equals("account", account);
         filter.cells.push(("wallet", wallet.to_string().into()));
         let page = self.read(move |view| view.page(&ADDRESSES, &filter, Page::newest(1)));
@@ -308,7 +311,7 @@ impl Application {
 
     /// Whether the wallet's last 20 deposit addresses are unused, so that other wallet software wouldn't
     /// find the next one (BIP 44).
-    async fn is_beyond_gap(&self, wallet: WalletId) -> Result<bool, Failure> {
+    async fn is_beyond_gap(&self, wallet: WalletId) -> Result<bool, ApiError> {
         let mut filter = Filter::equals("wallet", wallet);
         filter.cells.push(("branch", "deposit".into()));
         let last = self.read(move |view| view.page(&ADDRESSES, &filter, Page::newest(GAP_LIMIT)));
@@ -322,8 +325,8 @@ impl Application {
         &self,
         wallet: WalletId,
         existing_path: Option<AddressPath>,
-    ) -> Result<(Address, AddressPath, String), Failure> {
-        let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
+    ) -> Result<(Address, AddressPath, String), ApiError> {
+        let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
         let (network, path, id, key) = self.bus().read(|state| {
             let active_wallet = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
             // Checked before the key, because this refusal names the successor, which must be used instead.
@@ -331,10 +334,10 @@ impl Application {
             let active = state.keys.get(&active_wallet.key).ok_or_else(missing)?.active()?.clone();
             let path =
                 existing_path.map_or_else(|| next_path(state, wallet, Branch::Deposit), Ok)?;
-            Ok::<_, Failure>((active_wallet.network, path, active_wallet.key, active))
+            Ok::<_, ApiError>((active_wallet.network, path, active_wallet.key, active))
         })?;
         let address = key_address(&key, network, path).map_err(|error| {
-            Failure::Corrupt(format!("the public key of {id} in the log is unusable: {error}"))
+            ApiError::Corrupt(format!("the public key of {id} in the log is unusable: {error}"))
         })?;
         Ok((address, path, describe_path(id, key.plan.protocol, network, path)))
     }
@@ -363,14 +366,14 @@ impl Application {
     ///
     /// Our money in a channel still belongs to the wallet's node. So this is an internal transfer from the wallet to
     /// itself, which needs no approval. The policy limits the peers, and what it costs.
-    async fn move_channel(self, call: Call<MoveChannel>) -> Result<views::ChannelMoved, Failure> {
+    async fn move_channel(self, call: Call<MoveChannel>) -> Result<views::ChannelMoved, ApiError> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request: channel, idempotency, .. } = call;
         let now = self.bus().now();
         let account = self.bus().read(|state| {
             InternalTransferLimits::for_wallet(state, wallet, now).map(|limits| limits.account)
         })?;
-        let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
+        let missing = || ApiError::NotFound { what: "wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
         let transfer = TransferId(self.bus().new_id());
         let intent = Intent {
@@ -401,12 +404,12 @@ impl Application {
     }
 
     /// Asks the wallet's own node.
-    pub async fn liquidity(&self, wallet: WalletId) -> Result<Liquidity, Failure> {
-        let missing = || Failure::NotFound { what: "own node of wallet", id: wallet.to_string() };
+    pub async fn liquidity(&self, wallet: WalletId) -> Result<Liquidity, ApiError> {
+        let missing = || ApiError::NotFound { what: "own node of wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
         let node = self.0.parts.nodes.node(network).ok_or_else(missing)?;
         let liquidity = node.liquidity().await;
-        let liquidity = liquidity.map_err(|error| Failure::Unavailable(error.to_string()))?;
+        let liquidity = liquidity.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         liquidity.ok_or_else(missing)
     }
 
@@ -432,7 +435,7 @@ struct ChangeLabel {
 impl Application {
     /// Gives a label without asking a quorum. Refused if a wallet or a signer has one already, because approvers rely
     /// on it.
-    async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, Failure> {
+    async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, ApiError> {
         let ChangeLabel { labeled, label } = call.request;
         let response = json!({ "labeled": labeled, "label": label });
         let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
@@ -448,11 +451,11 @@ impl Application {
         kind: &str,
         id: &str,
         label: Option<Label>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let Some(label) = label else { return Ok(()) };
         let labeled = format!("{kind}-{id}")
             .parse::<LabelTarget>()
-            .map_err(|error| Failure::Corrupt(format!("a stored response: {error}")));
+            .map_err(|error| ApiError::Corrupt(format!("a stored response: {error}")));
         let labeled = self.stop_if_corrupt(labeled)?;
         let command = Command::ChangeLabel { labeled, label, user: caller.user };
         let idempotency = idempotency.part(&format!("{kind}-label"));

@@ -7,7 +7,7 @@ use strongroom_webhooks::{Delivery, Message, OutboxError, alerts::Alert};
 use utoipa::IntoParams;
 
 use super::{
-    Application, Call, Failure, Operation, Paging, ReasonPresenter,
+    ApiError, Application, Call, Operation, Paging, ReasonPresenter,
     operation::{get, get_with_query},
     views,
 };
@@ -91,7 +91,7 @@ impl Application {
     }
 
     /// Returns all webhooks, and how many of their messages wait or were given up.
-    fn webhooks(&self) -> Result<Vec<views::Webhook>, Failure> {
+    fn webhooks(&self) -> Result<Vec<views::Webhook>, ApiError> {
         let endpoints = self.0.parts.webhooks.endpoints().iter();
         let webhooks = endpoints.map(|endpoint| {
             let queue = self.0.parts.webhooks.outbox().queue_status(endpoint.name())?;
@@ -111,7 +111,7 @@ impl Application {
     fn webhook_messages(
         &self,
         call: &Call<MessageFilter>,
-    ) -> Result<views::WebhookMessagePage, Failure> {
+    ) -> Result<views::WebhookMessagePage, ApiError> {
         let Call { request: filter, in_path: webhook, .. } = call;
         self.require_webhook(webhook)?;
         let paging = Paging { limit: filter.limit, after: filter.after, newest_first: None };
@@ -133,20 +133,20 @@ impl Application {
         &self,
         webhook: &str,
         message: &str,
-    ) -> Result<views::WebhookMessage, Failure> {
+    ) -> Result<views::WebhookMessage, ApiError> {
         self.require_webhook(webhook)?;
         let resent: Option<Message> = self.0.parts.webhooks.resend(webhook, message)?;
-        let missing = || Failure::NotFound { what: "message", id: message.to_owned() };
+        let missing = || ApiError::NotFound { what: "message", id: message.to_owned() };
         resent.map(Into::into).ok_or_else(missing)
     }
 
-    fn require_webhook(&self, webhook: &str) -> Result<(), Failure> {
-        let missing = || Failure::NotFound { what: "webhook", id: webhook.to_owned() };
+    fn require_webhook(&self, webhook: &str) -> Result<(), ApiError> {
+        let missing = || ApiError::NotFound { what: "webhook", id: webhook.to_owned() };
         self.0.parts.webhooks.endpoint(webhook).map(drop).ok_or_else(missing)
     }
 }
 
-impl From<OutboxError> for Failure {
+impl From<OutboxError> for ApiError {
     fn from(error: OutboxError) -> Self {
         tracing::error!(%error, "webhooks");
         Self::Unavailable("webhooks.db can't be used now: try again later".to_owned())

@@ -10,7 +10,7 @@ use strongroom_domain::{ErrorCode, Refusal, governance::Role};
 
 use crate::{
     caller::{Caller, Credential},
-    failure::Failure,
+    failure::ApiError,
     reasons,
 };
 
@@ -235,13 +235,13 @@ impl Authorization {
     }
 
     /// Refuses the request if the caller may not use the operation. Fails with
-    /// [`Failure::StepUpNeeded`] if they could use it after a step-up.
-    pub fn require(&self, caller: &Caller, operation: &str) -> Result<(), Failure> {
+    /// [`ApiError::StepUpNeeded`] if they could use it after a step-up.
+    pub fn require(&self, caller: &Caller, operation: &str) -> Result<(), ApiError> {
         if self.permits(caller, operation) {
             return Ok(());
         }
         if self.permits(&after_step_up(caller), operation) {
-            return Err(Failure::StepUpNeeded);
+            return Err(ApiError::StepUpNeeded);
         }
         let roles = self.sufficient_roles(caller, operation);
         let reason = if roles.is_empty() {

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{Authorization, AuthorizationConfig, Permission};
 use crate::{
     caller::{Caller, Credential, STEP_UP_S},
-    failure::Failure,
+    failure::ApiError,
     rest::operations::{TABLE, for_route, permissions},
 };
 
@@ -162,7 +162,7 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
     }
     let officer = caller(Credential::Guest, [Role::Officer]);
     let refused = authorization.require(&officer, "freeze");
-    assert_eq!(refused, Err(Failure::StepUpNeeded));
+    assert_eq!(refused, Err(ApiError::StepUpNeeded));
 }
 
 #[test]
@@ -215,14 +215,14 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
     let authorization = by_default();
     let not_stepped_up = caller(session(None), [Role::Initiator]);
     let refused = authorization.require(&not_stepped_up, "request_transfer").unwrap_err();
-    assert_eq!(refused, Failure::StepUpNeeded);
+    assert_eq!(refused, ApiError::StepUpNeeded);
     let stepped_up = caller(session(Some(NOW)), [Role::Initiator]);
     authorization.require(&stepped_up, "request_transfer").unwrap();
     let too_late = Caller { at: NOW.plus_seconds(STEP_UP_S), ..stepped_up };
     assert!(!authorization.permits(&too_late, "request_transfer"));
     // Stepping up would not help, so the caller isn't asked to.
     let refused = authorization.require(&not_stepped_up, "cast_vote");
-    assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
+    assert!(matches!(refused, Err(ApiError::Refused(_))), "{refused:?}");
     let restricted_tokens = with_settings(AuthorizationConfig {
         tokens_skip_step_up: false,
         ..AuthorizationConfig::default()

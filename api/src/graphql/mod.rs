@@ -27,7 +27,7 @@ use crate::{
     caller::Caller,
     concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
-    failure::Failure,
+    failure::ApiError,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
 };
@@ -112,7 +112,7 @@ pub async fn subscribe(
 }
 
 /// The error has the same text and type as REST's problem document.
-fn error(failure: &Failure) -> Error {
+fn error(failure: &ApiError) -> Error {
     problem(&serde_json::to_value(ProblemDocument::from_failure(failure)).unwrap_or_default())
 }
 

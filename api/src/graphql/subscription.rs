@@ -25,7 +25,7 @@ use crate::{
     application::{Application, views},
     caller::Caller,
     concurrency::{Slot, SlotOwner},
-    failure::Failure,
+    failure::ApiError,
     rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},
 };
@@ -69,7 +69,7 @@ fn follow<'a>(
     Ok(events.map(entry))
 }
 
-fn entry<'a>(entry: Result<views::LogEntry, Failure>) -> Result<FieldValue<'a>> {
+fn entry<'a>(entry: Result<views::LogEntry, ApiError>) -> Result<FieldValue<'a>> {
     let entry = entry.map_err(|failure| error(&failure))?;
     Ok(FieldValue::owned_any(serde_json::to_value(entry)?))
 }
@@ -100,7 +100,7 @@ impl Connection {
     }
 
     /// Takes the token of `connection_init`: `{"token": "sr1_…"}` or `{"Authorization": "Bearer sr1_…"}`.
-    pub(super) async fn introduce(&self, payload: &serde_json::Value) -> Result<(), Failure> {
+    pub(super) async fn introduce(&self, payload: &serde_json::Value) -> Result<(), ApiError> {
         let text = |wanted: &str| {
             let mut fields = payload.as_object()?.iter();
             // Like the name of a header, it may be written in any case.
@@ -110,7 +110,7 @@ impl Connection {
         let from = self.0.from;
         let token = text("token").and_then(|token| PresentedToken::new(token, from));
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
-        let presented = token.ok_or(Failure::Unauthenticated)?;
+        let presented = token.ok_or(ApiError::Unauthenticated)?;
         let caller = self.0.graph.sign_in.by_token(&presented).await?;
         let slot = self.0.graph.limiter.take(SlotOwner::Caller(caller.user))?;
         let _ = self.0.admission.set((presented, slot));
@@ -126,12 +126,12 @@ impl Connection {
         }
     }
 
-    async fn admit(&self) -> Result<(Caller, PresentedToken, OwnedSemaphorePermit), Failure> {
-        let (presented, _) = self.0.admission.get().ok_or(Failure::Unauthenticated)?;
+    async fn admit(&self) -> Result<(Caller, PresentedToken, OwnedSemaphorePermit), ApiError> {
+        let (presented, _) = self.0.admission.get().ok_or(ApiError::Unauthenticated)?;
         let caller = self.0.graph.sign_in.by_token(presented).await?;
         self.0.graph.rates.take(&caller)?;
         let stream = Arc::clone(&self.0.streams).try_acquire_owned().map_err(|_| {
-            Failure::Unavailable(format!("this connection has {STREAMS} streams: close one"))
+            ApiError::Unavailable(format!("this connection has {STREAMS} streams: close one"))
         })?;
         Ok((caller, presented.clone(), stream))
     }
@@ -169,7 +169,7 @@ impl Executor for Connection {
     }
 }
 
-fn refused(failure: &Failure) -> Response {
+fn refused(failure: &ApiError) -> Response {
     let detail = ProblemDocument::from_failure(failure).detail;
     Response::from_errors(vec![ServerError::new(detail, None)])
 }

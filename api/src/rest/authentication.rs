@@ -18,7 +18,7 @@ use crate::{
     application::{Application, MAX_PSBT_BYTES},
     caller::{Caller, Credential},
     concurrency::SlotOwner,
-    failure::{Failure, SignatureError},
+    failure::{ApiError, SignatureError},
     reasons,
     sign_in::{
         CurrentSession, Peer, PresentedToken,
@@ -46,8 +46,8 @@ pub async fn check(
     }
     // An attacker who guesses tokens or signatures is soon told only that there were too many
     // requests.
-    let count_guess = |failure: Failure| {
-        if matches!(failure, Failure::Unauthenticated | Failure::RequestSignature(_)) {
+    let count_guess = |failure: ApiError| {
+        if matches!(failure, ApiError::Unauthenticated | ApiError::RequestSignature(_)) {
             return shared.rates.failed(peer.0).err().unwrap_or(failure);
         }
         failure
@@ -81,25 +81,25 @@ pub async fn check_caller(
 }
 
 /// A route without an operation is refused, because no permission is defined for it.
-fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
+fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, ApiError> {
     operations::for_route(method.as_str(), route.as_str()).ok_or_else(|| {
         Refusal::new(ErrorCode::RoleMissing, reasons::route_without_permission()).into()
     })
 }
 
 /// The first of these counts: a token, a signature, a cookie.
-async fn identify(shared: &Shared, peer: Peer, parts: &mut Parts) -> Result<Caller, Failure> {
+async fn identify(shared: &Shared, peer: Peer, parts: &mut Parts) -> Result<Caller, ApiError> {
     if let Some(authorization) = parts.headers.get(AUTHORIZATION) {
         let token = authorization.to_str().ok();
         let token = token.and_then(|header| PresentedToken::bearer(header, peer.0));
-        return shared.sign_in.by_token(&token.ok_or(Failure::Unauthenticated)?).await;
+        return shared.sign_in.by_token(&token.ok_or(ApiError::Unauthenticated)?).await;
     }
     let sign_in = &shared.sign_in;
     if parts.headers.contains_key(SIGNATURE_INPUT) {
         return sign_in.by_signature(parts, peer.0);
     }
     let session = sign_in.by_session(&parts.headers, peer.0).await?;
-    let (current, caller) = session.ok_or(Failure::Unauthenticated)?;
+    let (current, caller) = session.ok_or(ApiError::Unauthenticated)?;
     if ![Method::GET, Method::HEAD, Method::OPTIONS].contains(&parts.method) {
         sign_in.site().require_own_page(&parts.headers, &current.secret)?;
     }
@@ -108,14 +108,14 @@ async fn identify(shared: &Shared, peer: Peer, parts: &mut Parts) -> Result<Call
 }
 
 /// Fails unless the body matches its signed digest.
-async fn signed_body(shared: &Shared, parts: &Parts, body: Body) -> Result<Body, Failure> {
+async fn signed_body(shared: &Shared, parts: &Parts, body: Body) -> Result<Body, ApiError> {
     // The route may take less, and refuses it later.
     let body = axum::body::to_bytes(body, shared.max_body_bytes.max(MAX_PSBT_BYTES)).await;
-    let body = body.map_err(|_too_long| Failure::TooLarge)?;
+    let body = body.map_err(|_too_long| ApiError::TooLarge)?;
     if parts.headers.contains_key(CONTENT_DIGEST) {
-        check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
+        check_digest(&parts.headers, &body).map_err(ApiError::RequestSignature)?;
     } else if !body.is_empty() {
-        return Err(Failure::RequestSignature(SignatureError::MissingDigest));
+        return Err(ApiError::RequestSignature(SignatureError::MissingDigest));
     }
     Ok(Body::from(body))
 }
@@ -124,7 +124,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        parts.extensions.get::<Self>().cloned().ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().cloned().ok_or(Problem(ApiError::Unauthenticated))
     }
 }
 
@@ -132,7 +132,7 @@ impl<S: Sync> FromRequestParts<S> for Peer {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        parts.extensions.get::<Self>().copied().ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().copied().ok_or(Problem(ApiError::Unauthenticated))
     }
 }
 
@@ -140,6 +140,6 @@ impl<S: Sync> FromRequestParts<S> for CurrentSession {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        parts.extensions.get::<Self>().cloned().ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().cloned().ok_or(Problem(ApiError::Unauthenticated))
     }
 }

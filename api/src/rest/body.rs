@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::Problem;
 use crate::{
     application::{IdempotentRequest, read_json},
-    failure::Failure,
+    failure::ApiError,
 };
 
 const KEY: &str = "idempotency-key";
@@ -25,13 +25,13 @@ pub struct Id<T>(pub T);
 /// Refuses other types than JSON. Without a type, JSON is assumed.
 pub(super) async fn bytes(request: Request) -> Result<Vec<u8>, Problem> {
     if !says_json(request.headers()) {
-        return Err(Problem(Failure::MediaType));
+        return Err(Problem(ApiError::MediaType));
     }
     Bytes::from_request(request, &()).await.map(Vec::from).map_err(|rejection| {
         if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
-            return Problem(Failure::TooLarge);
+            return Problem(ApiError::TooLarge);
         }
-        Problem(Failure::Malformed(rejection.body_text()))
+        Problem(ApiError::Malformed(rejection.body_text()))
     })
 }
 
@@ -48,8 +48,8 @@ pub(crate) async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Pro
 /// Reads a request that takes effect only once, however often it is sent with the same key. No body and `{}` count as
 /// the same.
 pub(super) async fn idempotent(request: Request) -> Result<(IdempotentRequest, Vec<u8>), Problem> {
-    let key = request.headers().get(KEY).ok_or(Problem(Failure::KeyMissing))?;
-    let key = key.to_str().map_err(|_| Problem(Failure::KeyMalformed))?.to_owned();
+    let key = request.headers().get(KEY).ok_or(Problem(ApiError::KeyMissing))?;
+    let key = key.to_str().map_err(|_| Problem(ApiError::KeyMalformed))?.to_owned();
     let name = format!("{} {}", request.method(), request.uri().path());
     let bytes = bytes(request).await?;
     let body = if bytes.is_empty() { Value::Object(Map::new()) } else { read_json(&bytes)? };
@@ -61,7 +61,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryParameter
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let query = Query::<T>::from_request_parts(parts, state).await;
-        let query = query.map_err(|error| Problem(Failure::Malformed(error.body_text())))?;
+        let query = query.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
         Ok(Self(query.0))
     }
 }
@@ -70,7 +70,7 @@ impl<T: std::str::FromStr<Err: std::fmt::Display>, S: Send + Sync> FromRequestPa
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let malformed = |reason: String| Problem(Failure::Malformed(reason));
+        let malformed = |reason: String| Problem(ApiError::Malformed(reason));
         let path = Path::<String>::from_request_parts(parts, state).await;
         let path = path.map_err(|error| malformed(error.body_text()))?;
         path.0.parse().map(Self).map_err(|error: T::Err| malformed(error.to_string()))

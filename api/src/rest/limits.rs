@@ -21,7 +21,7 @@ use crate::{
     caller::Caller,
     concurrency::{ConcurrencyLimiter, Slot, SlotOwner},
     config::Limits,
-    failure::Failure,
+    failure::ApiError,
 };
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.
@@ -50,24 +50,24 @@ impl RateLimits {
     }
 
     /// Fails if the caller sends too many requests.
-    pub fn take(&self, caller: &Caller) -> Result<(), Failure> {
+    pub fn take(&self, caller: &Caller) -> Result<(), ApiError> {
         if self.callers.len() > KEPT {
             self.callers.retain_recent();
         }
-        self.callers.check_key(&caller.user).map_err(|_| Failure::TooMany)
+        self.callers.check_key(&caller.user).map_err(|_| ApiError::TooMany)
     }
 
     /// Counts a request without a valid token. Fails if too many came from the caller's IP addresses.
-    pub fn failed(&self, peer: IpAddr) -> Result<(), Failure> {
+    pub fn failed(&self, peer: IpAddr) -> Result<(), ApiError> {
         if self.strangers.len() > KEPT {
             self.strangers.retain_recent();
         }
-        self.strangers.check_key(&network_of(peer)).map_err(|_| Failure::TooMany)
+        self.strangers.check_key(&network_of(peer)).map_err(|_| ApiError::TooMany)
     }
 
     /// Counts a message of an institution that officers have admitted. Fails if it sends too many.
-    pub fn message(&self, tls_key: Digest) -> Result<(), Failure> {
-        self.institutions.check_key(&tls_key).map_err(|_| Failure::TooMany)
+    pub fn message(&self, tls_key: Digest) -> Result<(), ApiError> {
+        self.institutions.check_key(&tls_key).map_err(|_| ApiError::TooMany)
     }
 
     /// `None`: the operation is served under any load.
@@ -75,7 +75,7 @@ impl RateLimits {
         &self,
         load: LoadShedding,
         caller: &Caller,
-    ) -> Result<Option<Slot>, Failure> {
+    ) -> Result<Option<Slot>, ApiError> {
         let slot = self.slot(load, SlotOwner::Caller(caller.user))?;
         if slot.is_some() {
             self.take(caller)?;
@@ -88,7 +88,7 @@ impl RateLimits {
         &self,
         load: LoadShedding,
         owner: SlotOwner,
-    ) -> Result<Option<Slot>, Failure> {
+    ) -> Result<Option<Slot>, ApiError> {
         match load {
             LoadShedding::NeverRefused => Ok(None),
             LoadShedding::BeforeOthers => self.under_way.take_with_priority(owner).map(Some),
@@ -102,7 +102,7 @@ pub async fn time(State(seconds): State<u64>, request: Request, next: Next) -> R
     let response = tokio::time::timeout(Duration::from_secs(seconds), next.run(request)).await;
     response.unwrap_or_else(|_late| {
         let reason = "the response took too long. The request may still take effect: repeat it with the same Idempotency-Key";
-        Problem(Failure::Unavailable(reason.to_owned())).into_response()
+        Problem(ApiError::Unavailable(reason.to_owned())).into_response()
     })
 }
 

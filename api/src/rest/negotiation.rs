@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use strongroom_domain::policy::parse_amount;
 
 use super::Problem;
-use crate::{failure::Failure, sign_in::CurrentSession};
+use crate::{failure::ApiError, sign_in::CurrentSession};
 
 /// Shorter responses fit into one packet anyway.
 const MIN_COMPRESSED_BYTES: usize = 1024;
@@ -93,7 +93,7 @@ pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, 
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Problem {
-    Problem(Failure::Unavailable(format!("can't encode the response: {error}")))
+    Problem(ApiError::Unavailable(format!("can't encode the response: {error}")))
 }
 
 fn wants_gzip(headers: &HeaderMap) -> bool {

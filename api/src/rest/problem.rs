@@ -12,12 +12,12 @@ use utoipa::ToSchema;
 use crate::{
     application::{Application, views},
     caller::Caller,
-    failure::Failure,
+    failure::ApiError,
 };
 
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-pub struct Problem(#[from] pub Failure);
+pub struct Problem(#[from] pub ApiError);
 
 /// What went wrong (RFC 9457).
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -52,7 +52,7 @@ impl ProblemDocument {
     }
 
     /// Describes a failure without labels or names, so any caller may read the result.
-    pub fn from_failure(failure: &Failure) -> Self {
+    pub fn from_failure(failure: &ApiError) -> Self {
         use StatusCode as S;
         let new = |kind: &str, title, status: StatusCode| Self {
             kind: format!("/problems/{kind}"),
@@ -73,49 +73,55 @@ impl ProblemDocument {
             with_code(code.id(), refusal_status(*code)).with_reason(reason)
         };
         match failure {
-            Failure::Refused(refusal) => refused(refusal),
-            Failure::RefusedAndRecorded { refusal, transfer } => {
+            ApiError::Refused(refusal) => refused(refusal),
+            ApiError::RefusedAndRecorded { refusal, transfer } => {
                 Self { transaction: Some(transfer.to_string()), ..refused(refusal) }
             }
-            Failure::AlreadyProposed { refusal, proposal } => {
+            ApiError::AlreadyProposed { refusal, proposal } => {
                 Self { proposal: Some(proposal.to_string()), ..refused(refusal) }
             }
-            Failure::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
-            Failure::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
-            Failure::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
-            Failure::KeyMissing => {
+            ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
+            ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
+            ApiError::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
+            ApiError::KeyMissing => {
                 new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)
             }
-            Failure::KeyMalformed => {
+            ApiError::KeyMalformed => {
                 new("idempotency-key-malformed", "Idempotency-Key is malformed", S::BAD_REQUEST)
             }
-            Failure::MediaType => {
+            ApiError::MediaType => {
                 new("unsupported-media-type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE)
             }
-            Failure::NotFound { .. } => new("not-found", "Not found", S::NOT_FOUND),
-            Failure::Unauthenticated => {
+            ApiError::NotFound { .. } => new("not-found", "Not found", S::NOT_FOUND),
+            ApiError::Unauthenticated => {
                 new("unauthenticated", "The caller isn't known", S::UNAUTHORIZED)
             }
-            Failure::StepUpNeeded => new("step-up-needed", "Prove who you are again", S::FORBIDDEN),
-            Failure::CrossSite(_) => new("cross-site", "Sent by another site", S::FORBIDDEN),
-            Failure::SignInRefused => new("sign-in-refused", "Not signed in", S::UNAUTHORIZED),
-            Failure::InvitationRefused => {
+            ApiError::StepUpNeeded => {
+                new("step-up-needed", "Prove who you are again", S::FORBIDDEN)
+            }
+            ApiError::CrossSite(_) => new("cross-site", "Sent by another site", S::FORBIDDEN),
+            ApiError::SignInRefused => new("sign-in-refused", "Not signed in", S::UNAUTHORIZED),
+            ApiError::InvitationRefused => {
                 new("invitation-refused", "Invalid invitation", S::FORBIDDEN)
             }
-            Failure::RequestSignature(_) => {
+            ApiError::RequestSignature(_) => {
                 new("request-signature-invalid", "Invalid signature", S::UNAUTHORIZED)
             }
-            Failure::QuotaExceeded { .. } => {
+            ApiError::QuotaExceeded { .. } => {
                 new("quota-exceeded", "Too much was created today", S::TOO_MANY_REQUESTS)
             }
-            Failure::TooMany => new("too-many-requests", "Too many requests", S::TOO_MANY_REQUESTS),
-            Failure::TooLarge => new("too-large", "Body too large", S::PAYLOAD_TOO_LARGE),
-            Failure::Method => new("method-not-allowed", "Wrong method", S::METHOD_NOT_ALLOWED),
-            Failure::Conflict(_) => new("conflict", "Conflict: try again now", S::CONFLICT),
-            Failure::Unavailable(_) => {
+            ApiError::TooMany => {
+                new("too-many-requests", "Too many requests", S::TOO_MANY_REQUESTS)
+            }
+            ApiError::TooLarge => new("too-large", "Body too large", S::PAYLOAD_TOO_LARGE),
+            ApiError::Method => new("method-not-allowed", "Wrong method", S::METHOD_NOT_ALLOWED),
+            ApiError::Conflict(_) => new("conflict", "Conflict: try again now", S::CONFLICT),
+            ApiError::Unavailable(_) => {
                 new("unavailable", "Unavailable: try again later", S::SERVICE_UNAVAILABLE)
             }
-            Failure::Corrupt(_) => new("corrupt", "The server must stop", S::INTERNAL_SERVER_ERROR),
+            ApiError::Corrupt(_) => {
+                new("corrupt", "The server must stop", S::INTERNAL_SERVER_ERROR)
+            }
         }
     }
 }
@@ -132,7 +138,7 @@ pub(super) async fn render_for_caller(
     caller: &Caller,
     mut response: Response,
 ) -> Response {
-    let Some(failure) = response.extensions_mut().remove::<Failure>() else { return response };
+    let Some(failure) = response.extensions_mut().remove::<ApiError>() else { return response };
     let Some(refusal) = failure.refusal() else { return response };
     let reason = application.presenter(caller).await.view(&refusal.reason);
     let document = ProblemDocument::from_failure(&failure).with_reason(reason);
@@ -142,7 +148,7 @@ pub(super) async fn render_for_caller(
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        if let Failure::Corrupt(reason) = &self.0 {
+        if let ApiError::Corrupt(reason) = &self.0 {
             tracing::error!(reason, "a request found corrupt data");
         }
         let document = ProblemDocument::from_failure(&self.0);
@@ -152,13 +158,13 @@ impl IntoResponse for Problem {
         let headers = response.headers_mut();
         let problem = HeaderValue::from_static("application/problem+json");
         headers.insert(header::CONTENT_TYPE, problem);
-        if let Failure::QuotaExceeded { seconds, .. } = self.0 {
+        if let ApiError::QuotaExceeded { seconds, .. } = self.0 {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if matches!(self.0, Failure::Unavailable(_) | Failure::TooMany) {
+        if matches!(self.0, ApiError::Unavailable(_) | ApiError::TooMany) {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
-        if matches!(self.0, Failure::Unauthenticated) {
+        if matches!(self.0, ApiError::Unauthenticated) {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         // Handlers don't render refusals themselves: see `render_for_caller`.
@@ -169,16 +175,16 @@ impl IntoResponse for Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::{Failure, ProblemDocument};
+    use super::{ApiError, ProblemDocument};
 
     #[test]
     fn the_four_kinds_are_never_mixed() {
         let text = || "reason".to_owned();
         for (failure, status, kind) in [
-            (Failure::Address(text()), 422, "/problems/refused/address_invalid"),
-            (Failure::Conflict(text()), 409, "/problems/conflict"),
-            (Failure::Unavailable(text()), 503, "/problems/unavailable"),
-            (Failure::Corrupt(text()), 500, "/problems/corrupt"),
+            (ApiError::Address(text()), 422, "/problems/refused/address_invalid"),
+            (ApiError::Conflict(text()), 409, "/problems/conflict"),
+            (ApiError::Unavailable(text()), 503, "/problems/unavailable"),
+            (ApiError::Corrupt(text()), 500, "/problems/corrupt"),
         ] {
             let document = ProblemDocument::from_failure(&failure);
             assert_eq!((document.status, document.kind.as_str()), (status, kind));

@@ -15,7 +15,7 @@ use super::{Problem, Shared, body};
 use crate::{
     application::{Call, IdempotentRequest, OPERATIONS, Operation},
     caller::Caller,
-    failure::Failure,
+    failure::ApiError,
 };
 
 pub(super) fn routes() -> Router<Shared> {
@@ -28,14 +28,14 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
                         caller: Caller,
                         in_path: Result<RawPathParams, RawPathParamsRejection>,
                         request: Request| async move {
-        let in_path = in_path.map_err(|error| Problem(Failure::Malformed(error.body_text())))?;
+        let in_path = in_path.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
         let in_path = in_path.iter().map(|(_, value)| value.to_owned()).next().unwrap_or_default();
         let (idempotency, request) = read(operation, request).await?;
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
             if !(shared.address.offers)(shared.address.section, &permission) {
                 let id = operation.path.to_owned();
-                return Err(Problem(Failure::NotFound { what: "route", id }));
+                return Err(Problem(ApiError::NotFound { what: "route", id }));
             }
             shared.application.authorization().require(&caller, &permission)?;
         }

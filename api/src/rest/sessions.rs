@@ -15,7 +15,7 @@ use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 use super::{Problem, SignInState, json};
 use crate::{
     access::{IDLE_S, MAX_S, Session, SignedIn},
-    failure::Failure,
+    failure::ApiError,
     sign_in::{CurrentSession, NewPasskeyQuestion, PasskeyQuestion, Peer, csrf_token},
 };
 
@@ -333,7 +333,7 @@ async fn end_session(
     if ended > 0 {
         return Ok(StatusCode::NO_CONTENT);
     }
-    Err(Problem(Failure::NotFound { what: "session", id }))
+    Err(Problem(ApiError::NotFound { what: "session", id }))
 }
 
 /// Begins to create another passkey for the caller.

@@ -14,7 +14,7 @@ use axum::{
 use super::{Problem, Shared};
 use crate::{
     application::{Application, views},
-    failure::Failure,
+    failure::ApiError,
 };
 
 /// Says whether the server runs.
@@ -39,12 +39,12 @@ pub async fn readyz(State(application): State<Application>) -> Result<String, Pr
 #[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]
 pub async fn nowhere(request: Request) -> Problem {
     let id = request.uri().path().to_owned();
-    Problem(Failure::NotFound { what: "route", id })
+    Problem(ApiError::NotFound { what: "route", id })
 }
 
 #[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]
 pub async fn not_this_method() -> Problem {
-    Problem(Failure::Method)
+    Problem(ApiError::Method)
 }
 
 /// Counts responses, and adds security headers.
@@ -96,6 +96,6 @@ pub(super) async fn controls(
     State(application): State<Application>,
 ) -> Result<impl IntoResponse, Problem> {
     let report = application.controls()?.json();
-    let report = report.map_err(|error| Failure::Unavailable(error.to_string()))?;
+    let report = report.map_err(|error| ApiError::Unavailable(error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/json")], report))
 }

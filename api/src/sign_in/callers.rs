@@ -15,7 +15,7 @@ use super::{
 use crate::access::{Method, allows};
 use crate::{
     caller::{Caller, Credential},
-    failure::{Failure, SignatureError},
+    failure::{ApiError, SignatureError},
 };
 
 /// The hash of an API token, and the address that sent it. WebSockets keep it, to check it again.
@@ -40,19 +40,19 @@ impl PresentedToken {
 }
 
 impl SignIn {
-    pub async fn by_token(&self, presented: &PresentedToken) -> Result<Caller, Failure> {
+    pub async fn by_token(&self, presented: &PresentedToken) -> Result<Caller, ApiError> {
         let from = presented.from;
-        let grant = self.tokens.find(&presented.token).await?.ok_or(Failure::Unauthenticated)?;
+        let grant = self.tokens.find(&presented.token).await?.ok_or(ApiError::Unauthenticated)?;
         let token = presented.token.id.clone();
         if grant.bounds.has_expired(self.now()) {
             tracing::warn!(%token, %from, "rejected an expired API token");
-            return Err(Failure::Unauthenticated);
+            return Err(ApiError::Unauthenticated);
         }
         if !allows(&grant.bounds.networks, from) {
             tracing::warn!(%token, %from, "refused a token, because it can't be used from this address");
-            return Err(Failure::Unauthenticated);
+            return Err(ApiError::Unauthenticated);
         }
-        let roles = self.governance.roles(grant.user).ok_or(Failure::Unauthenticated)?;
+        let roles = self.governance.roles(grant.user).ok_or(ApiError::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
@@ -67,7 +67,7 @@ impl SignIn {
         &self,
         headers: &HeaderMap,
         from: IpAddr,
-    ) -> Result<Option<(CurrentSession, Caller)>, Failure> {
+    ) -> Result<Option<(CurrentSession, Caller)>, ApiError> {
         let Some(Cookie { user, secret }) = self.site().presented(headers) else {
             return Ok(None);
         };
@@ -93,13 +93,13 @@ impl SignIn {
 
     /// Finds the service account that signed a request. The code that reads the body must compare
     /// it with its digest.
-    pub fn by_signature(&self, request: &request::Parts, from: IpAddr) -> Result<Caller, Failure> {
+    pub fn by_signature(&self, request: &request::Parts, from: IpAddr) -> Result<Caller, ApiError> {
         let now = self.now();
         let claimed =
-            ClaimedSignature::read(&request.headers, now).map_err(Failure::RequestSignature)?;
+            ClaimedSignature::read(&request.headers, now).map_err(ApiError::RequestSignature)?;
         let refused = |reason: &'static str| {
             tracing::warn!(service_account = %claimed.service_account, %from, reason, "refused a signed request");
-            Failure::RequestSignature(SignatureError::Unauthorized)
+            ApiError::RequestSignature(SignatureError::Unauthorized)
         };
         let service_account = self.governance.service_account(claimed.service_account);
         let service_account = service_account
@@ -117,7 +117,7 @@ impl SignIn {
             if error == SignatureError::Unauthorized {
                 refused("the signature is wrong")
             } else {
-                Failure::RequestSignature(error)
+                ApiError::RequestSignature(error)
             }
         })?;
         if now >= service_account.expires_at {
@@ -130,14 +130,14 @@ impl SignIn {
         }
         // The signature is right, so the service account can learn more than strangers.
         if self.nonces.is_too_old(claimed.created) {
-            return Err(Failure::Unavailable(
+            return Err(ApiError::Unavailable(
                 "the server has just started, and can't know whether this request came before: sign it again in ten seconds"
                     .to_owned(),
             ));
         }
         // Last, so that an attacker can't use up the service account's nonces.
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
-            return Err(Failure::RequestSignature(SignatureError::NonceReused));
+            return Err(ApiError::RequestSignature(SignatureError::NonceReused));
         }
         let scopes = service_account.scopes.iter().map(ToString::to_string).collect();
         let via = Credential::ServiceAccount { scopes };

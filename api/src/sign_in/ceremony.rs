@@ -13,7 +13,7 @@ use webauthn_rs::prelude::{
 };
 
 use super::SignIn;
-use crate::failure::Failure;
+use crate::failure::ApiError;
 
 /// How long a user has to use their passkey, in seconds.
 const OPEN_S: u64 = 5 * 60;
@@ -72,11 +72,11 @@ pub(super) struct OpenCeremony {
 
 impl SignIn {
     /// Returns the text that the browser sends back within five minutes.
-    pub(super) fn begin_ceremony(&self, ceremony: Ceremony) -> Result<String, Failure> {
+    pub(super) fn begin_ceremony(&self, ceremony: Ceremony) -> Result<String, ApiError> {
         let until = self.now().plus_seconds(OPEN_S);
         let open = OpenCeremony { id: Uuid::new_v4(), until, ceremony };
         let mut json = serde_json::to_vec(&open).map_err(|error| {
-            Failure::Corrupt(format!("webauthn-rs can't write a ceremony: {error}"))
+            ApiError::Corrupt(format!("webauthn-rs can't write a ceremony: {error}"))
         })?;
         json.resize(json.len().next_multiple_of(BLOCK_BYTES), b' ');
         let sealed = self.sealer.seal(CONTEXT, &json).map_err(StateError::from)?;

@@ -16,7 +16,7 @@ use super::{
     recovery_code,
 };
 use crate::access::{Account, Credentials, Method, SignedIn, Users};
-use crate::failure::Failure;
+use crate::failure::ApiError;
 
 pub struct Enrolled {
     pub signed_in: SignedIn,
@@ -25,19 +25,19 @@ pub struct Enrolled {
 }
 
 /// Names are typed, spoken and written in links, so they have few characters.
-fn require_name(name: &str) -> Result<(), Failure> {
+fn require_name(name: &str) -> Result<(), ApiError> {
     let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-@".contains(&b);
     if (2..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
     let reason = "choose a name of 2 to 64 characters: a-z, 0-9, `.`, `_`, `-` and `@`";
-    Err(Failure::Malformed(reason.to_owned()))
+    Err(ApiError::Malformed(reason.to_owned()))
 }
 
 impl SignIn {
     /// Begins a session in which the user can read, and create their passkey.
-    pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, Failure> {
-        let invitation = Invitation::read(text.trim()).ok_or(Failure::InvitationRefused)?;
+    pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, ApiError> {
+        let invitation = Invitation::read(text.trim()).ok_or(ApiError::InvitationRefused)?;
         let invitation = invitation.hash(self.service);
         let now = self.now();
         let user = self.invited(&invitation)?;
@@ -45,7 +45,7 @@ impl SignIn {
             require_unused(credentials, &invitation)?;
             let method = Method::Invitation;
             let invitation = Some(invitation);
-            Ok::<_, Failure>(credentials.begin_session(user, method, invitation, from, now))
+            Ok::<_, ApiError>(credentials.begin_session(user, method, invitation, from, now))
         };
         let signed_in = self.users.change(user, now, begin).await?;
         tracing::info!(%user, session = %signed_in.session.id, %from, "signed in with an invitation");
@@ -57,8 +57,8 @@ impl SignIn {
         &self,
         current: &CurrentSession,
         name: &str,
-    ) -> Result<NewPasskeyQuestion, Failure> {
-        let invitation = current.session.invitation.ok_or(Failure::InvitationRefused)?;
+    ) -> Result<NewPasskeyQuestion, ApiError> {
+        let invitation = current.session.invitation.ok_or(ApiError::InvitationRefused)?;
         let user = self.invited(&invitation)?;
         let name = normalized_name(name);
         require_name(&name)?;
@@ -75,15 +75,15 @@ impl SignIn {
         ceremony: &str,
         credential: &RegisterPublicKeyCredential,
         from: IpAddr,
-    ) -> Result<Enrolled, Failure> {
-        let open = self.open_ceremony(ceremony).ok_or(Failure::InvitationRefused)?;
+    ) -> Result<Enrolled, ApiError> {
+        let open = self.open_ceremony(ceremony).ok_or(ApiError::InvitationRefused)?;
         let Ceremony::Enroll { invited, state } = open.ceremony else {
-            return Err(Failure::InvitationRefused);
+            return Err(ApiError::InvitationRefused);
         };
         // The governance configuration may have changed since `begin_enrollment`.
         let user = self.invited(&invited.invitation)?;
         if current.session.invitation != Some(invited.invitation) || user != invited.user {
-            return Err(Failure::InvitationRefused);
+            return Err(ApiError::InvitationRefused);
         }
         let passkey = self.finish_registration(credential, &state)?;
         let (recovery_codes, hashes) = recovery_code::generate_ten(user);
@@ -100,7 +100,7 @@ impl SignIn {
         invited: &Invited,
         account: &Account,
         from: IpAddr,
-    ) -> Result<SignedIn, Failure> {
+    ) -> Result<SignedIn, ApiError> {
         let user = invited.user;
         let now = self.now();
         loop {
@@ -128,25 +128,25 @@ impl SignIn {
     }
 
     /// The change that gives the user this name. Fails if another user has it.
-    async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<KeyValueChange>, Failure> {
+    async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<KeyValueChange>, ApiError> {
         let key = self.name_key(name)?;
         match self.users.0.get::<UserId>(&key).await? {
             Some(owner) if owner.value == user => Ok(vec![owner.keep()]),
             Some(_) => {
                 let reason = "another user has this name: choose another one";
-                Err(Failure::Malformed(reason.to_owned()))
+                Err(ApiError::Malformed(reason.to_owned()))
             }
             None => Ok(vec![self.users.0.create(&key, &user)?]),
         }
     }
 
-    async fn free_name(&self, name: &str) -> Result<Option<KeyValueChange>, Failure> {
+    async fn free_name(&self, name: &str) -> Result<Option<KeyValueChange>, ApiError> {
         let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map(|owner| owner.delete()))
     }
 
-    fn invited(&self, invitation: &Digest) -> Result<UserId, Failure> {
-        self.governance.invited(invitation).ok_or(Failure::InvitationRefused)
+    fn invited(&self, invitation: &Digest) -> Result<UserId, ApiError> {
+        self.governance.invited(invitation).ok_or(ApiError::InvitationRefused)
     }
 }
 
@@ -171,9 +171,9 @@ pub(super) async fn end_invitations(
     Ok(())
 }
 
-fn require_unused(credentials: &Credentials, invitation: &Digest) -> Result<(), Failure> {
+fn require_unused(credentials: &Credentials, invitation: &Digest) -> Result<(), ApiError> {
     if credentials.used_invitations.contains(invitation) {
-        return Err(Failure::InvitationRefused);
+        return Err(ApiError::InvitationRefused);
     }
     Ok(())
 }

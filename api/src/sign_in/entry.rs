@@ -9,7 +9,7 @@ use webauthn_rs::prelude::PublicKeyCredential;
 use super::{PasskeyQuestion, SignIn, recovery_code};
 use crate::{
     access::{Credentials, Method, SignedIn},
-    failure::Failure,
+    failure::ApiError,
 };
 
 pub(super) fn normalized_name(typed: &str) -> String {
@@ -18,7 +18,7 @@ pub(super) fn normalized_name(typed: &str) -> String {
 
 impl SignIn {
     /// Asks the browser for one of the name's passkeys.
-    pub async fn begin_passkey(&self, name: &str) -> Result<PasskeyQuestion, Failure> {
+    pub async fn begin_passkey(&self, name: &str) -> Result<PasskeyQuestion, ApiError> {
         let name = normalized_name(name);
         let user = self.user_named(&name).await?;
         let account = self.users.get(user).await?.account.filter(|account| account.name == name);
@@ -32,7 +32,7 @@ impl SignIn {
         ceremony: &str,
         credential: &PublicKeyCredential,
         from: IpAddr,
-    ) -> Result<SignedIn, Failure> {
+    ) -> Result<SignedIn, ApiError> {
         let now = self.now();
         let begin = |user, credentials: &mut Credentials| {
             Ok(credentials.begin_session(user, Method::Passkey, None, from, now))
@@ -50,7 +50,7 @@ impl SignIn {
         name: &str,
         code: &str,
         from: IpAddr,
-    ) -> Result<SignedIn, Failure> {
+    ) -> Result<SignedIn, ApiError> {
         let name = normalized_name(name);
         let now = self.now();
         let user = self.user_named(&name).await?;
@@ -61,7 +61,7 @@ impl SignIn {
                 .zip(hash)
                 .is_some_and(|(account, hash)| account.recovery_codes.remove(&hash));
             if !is_right || self.governance.roles(user).is_none() {
-                return Err(Failure::SignInRefused);
+                return Err(ApiError::SignInRefused);
             }
             Ok(credentials.begin_session(user, Method::RecoveryCode, None, from, now))
         };
@@ -78,14 +78,14 @@ impl SignIn {
     }
 
     /// Returns [`UNKNOWN_USER`] if no user has the name.
-    async fn user_named(&self, name: &str) -> Result<UserId, Failure> {
+    async fn user_named(&self, name: &str) -> Result<UserId, ApiError> {
         let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map_or(UNKNOWN_USER, |owner| owner.value))
     }
 
     /// The key of the value that says whose sign-in name this is. An attacker who reads the
     /// database learns no names.
-    pub(super) fn name_key(&self, name: &str) -> Result<String, Failure> {
+    pub(super) fn name_key(&self, name: &str) -> Result<String, ApiError> {
         Ok(format!("name/{}", hex::encode(self.pseudonym("name", name)?)))
     }
 }

@@ -32,7 +32,7 @@ use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
 use crate::access::{ApiTokens, Nonces, Session, Users};
-use crate::{caller::STEP_UP_S, config::SignInConfig, failure::Failure};
+use crate::{caller::STEP_UP_S, config::SignInConfig, failure::ApiError};
 
 /// Why users can't sign in. The server doesn't start.
 #[derive(Debug, thiserror::Error)]
@@ -156,9 +156,9 @@ impl SignIn {
     }
 
     /// Derives a value from a name that only the log's servers can compute.
-    fn pseudonym(&self, purpose: &str, name: &str) -> Result<Vec<u8>, Failure> {
+    fn pseudonym(&self, purpose: &str, name: &str) -> Result<Vec<u8>, ApiError> {
         let mut mac = Hmac::<Sha256>::new_from_slice(self.names_secret.expose())
-            .map_err(|_length| Failure::Corrupt("the key for names is corrupt".to_owned()))?;
+            .map_err(|_length| ApiError::Corrupt("the key for names is corrupt".to_owned()))?;
         mac.update(purpose.as_bytes());
         mac.update(&[0]);
         mac.update(name.as_bytes());

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     access::{Credentials, OwnPasskey},
-    failure::Failure,
+    failure::ApiError,
     reasons,
 };
 
@@ -39,7 +39,7 @@ impl SignIn {
         name: &str,
         existing: &[Passkey],
         ceremony: impl FnOnce(PasskeyRegistration) -> Ceremony,
-    ) -> Result<NewPasskeyQuestion, Failure> {
+    ) -> Result<NewPasskeyQuestion, ApiError> {
         let existing = existing.iter().map(|passkey| passkey.cred_id().clone()).collect();
         let begun =
             self.site.webauthn.start_passkey_registration(user.0, name, name, Some(existing));
@@ -51,10 +51,10 @@ impl SignIn {
         &self,
         credential: &RegisterPublicKeyCredential,
         state: &PasskeyRegistration,
-    ) -> Result<Passkey, Failure> {
+    ) -> Result<Passkey, ApiError> {
         self.site.webauthn.finish_passkey_registration(credential, state).map_err(|error| {
             tracing::info!(%error, "a passkey could not be created");
-            Failure::SignInRefused
+            ApiError::SignInRefused
         })
     }
 
@@ -62,7 +62,7 @@ impl SignIn {
         &self,
         user: UserId,
         passkeys: &[Passkey],
-    ) -> Result<PasskeyQuestion, Failure> {
+    ) -> Result<PasskeyQuestion, ApiError> {
         let begun = self.site.webauthn.start_passkey_authentication(passkeys);
         let (mut request, state) = begun.map_err(|error| unavailable(&error))?;
         request.public_key.timeout = Some(TIMEOUT_MS);
@@ -76,7 +76,7 @@ impl SignIn {
 
     /// Invents passkeys for a name that has none. They are the same each time, and look like real ones.
     /// Half of all names seem to have one, a quarter two.
-    pub(super) fn made_up_passkeys(&self, name: &str) -> Result<Vec<Passkey>, Failure> {
+    pub(super) fn made_up_passkeys(&self, name: &str) -> Result<Vec<Passkey>, ApiError> {
         // Number and length come from a hidden value, because any caller can see the ids.
         let hidden = self.pseudonym("passkeys", name)?;
         let count = hidden.first().map_or(0, |byte| byte.trailing_ones().min(2));
@@ -96,13 +96,13 @@ impl SignIn {
         &self,
         ceremony: &str,
         credential: &PublicKeyCredential,
-        mut change: impl FnMut(UserId, &mut Credentials) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        mut change: impl FnMut(UserId, &mut Credentials) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
         let now = self.now();
         let Some(OpenCeremony { id, until, ceremony: Ceremony::Prove { user, state } }) =
             self.open_ceremony(ceremony)
         else {
-            return Err(Failure::SignInRefused);
+            return Err(ApiError::SignInRefused);
         };
         let verified = self.site.webauthn.finish_passkey_authentication(credential, &state);
         let authentication = match verified {
@@ -112,26 +112,26 @@ impl SignIn {
                 tracing::warn!(%user, "a passkey may have been copied, because its counter went back");
                 let mark = |credentials: &mut Credentials| {
                     let own = own_passkey(credentials, &credential.raw_id);
-                    own.map(|own| own.may_be_copied = true).ok_or(Failure::SignInRefused)
+                    own.map(|own| own.may_be_copied = true).ok_or(ApiError::SignInRefused)
                 };
                 self.users.change(user, now, mark).await?;
-                return Err(Failure::SignInRefused);
+                return Err(ApiError::SignInRefused);
             }
             Err(error) => {
                 tracing::info!(%user, %error, "refused a passkey");
-                return Err(Failure::SignInRefused);
+                return Err(ApiError::SignInRefused);
             }
         };
         // Users who left the governance configuration can still have passkeys.
-        self.governance.roles(user).ok_or(Failure::SignInRefused)?;
+        self.governance.roles(user).ok_or(ApiError::SignInRefused)?;
         // One change, so that no proof has an effect without being remembered as used.
         let accept = |credentials: &mut Credentials| {
             // A new invitation may have replaced the passkey meanwhile.
-            let own =
-                own_passkey(credentials, authentication.cred_id()).ok_or(Failure::SignInRefused)?;
+            let own = own_passkey(credentials, authentication.cred_id())
+                .ok_or(ApiError::SignInRefused)?;
             own.passkey.update_credential(&authentication);
             if !credentials.accept_proof(id, until, now) {
-                return Err(Failure::SignInRefused);
+                return Err(ApiError::SignInRefused);
             }
             change(user, credentials)
         };
@@ -153,7 +153,7 @@ pub(super) fn nobodys_key() -> Value {
 }
 
 /// `webauthn-rs` can create a passkey only from its JSON form.
-fn made_up(id: &[u8], key: &Value) -> Result<Passkey, Failure> {
+fn made_up(id: &[u8], key: &Value) -> Result<Passkey, ApiError> {
     let credential = json!({
         "cred_id": URL_SAFE_NO_PAD.encode(id),
         "cred": key,
@@ -168,12 +168,12 @@ fn made_up(id: &[u8], key: &Value) -> Result<Passkey, Failure> {
         "attestation_format": "none",
     });
     serde_json::from_value(json!({ "cred": credential })).map_err(|error| {
-        Failure::Corrupt(format!("webauthn-rs can't read an invented passkey: {error}"))
+        ApiError::Corrupt(format!("webauthn-rs can't read an invented passkey: {error}"))
     })
 }
 
-fn unavailable(error: &WebauthnError) -> Failure {
-    Failure::Unavailable(format!("passkeys can't be used now: {error}"))
+fn unavailable(error: &WebauthnError) -> ApiError {
+    ApiError::Unavailable(format!("passkeys can't be used now: {error}"))
 }
 
 /// Raises an alert for each user whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).

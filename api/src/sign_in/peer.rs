@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use axum::http::HeaderMap;
 use ipnet::IpNet;
 
-use crate::{access::allows, failure::Failure};
+use crate::{access::allows, failure::ApiError};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
@@ -22,7 +22,7 @@ impl Peer {
         socket: SocketAddr,
         headers: &HeaderMap,
         proxies: &[IpNet],
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, ApiError> {
         let mut nearest = socket.ip().to_canonical();
         let values = headers.get_all(FORWARDED_FOR).iter().rev();
         // The caller may have written what isn't text into the line to which a proxy adds an address.
@@ -35,7 +35,7 @@ impl Peer {
                 let hop = hop.escape_ascii();
                 tracing::error!(proxy = %nearest, %hop, "X-Forwarded-For can't be read: correct the proxy's settings");
                 let reason = "the proxy doesn't say who sends this request: an operator must correct its settings";
-                return Err(Failure::Unavailable(reason.to_owned()));
+                return Err(ApiError::Unavailable(reason.to_owned()));
             };
             nearest = address.to_canonical();
         }
@@ -64,13 +64,17 @@ pub fn is_proxy(proxies: &[IpNet], address: IpAddr) -> bool {
 mod tests {
     use axum::http::HeaderValue;
 
-    use super::{Failure, HeaderMap, IpNet, Peer};
+    use super::{ApiError, HeaderMap, IpNet, Peer};
 
     fn peer(socket: &str, forwarded_for: &[&str], proxies: &[&str]) -> String {
         try_peer(socket, forwarded_for, proxies).unwrap()
     }
 
-    fn try_peer(socket: &str, forwarded_for: &[&str], proxies: &[&str]) -> Result<String, Failure> {
+    fn try_peer(
+        socket: &str,
+        forwarded_for: &[&str],
+        proxies: &[&str],
+    ) -> Result<String, ApiError> {
         let mut headers = HeaderMap::new();
         for value in forwarded_for {
             // Unlike `parse`, this accepts all bytes that a caller can send.

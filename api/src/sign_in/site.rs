@@ -9,7 +9,7 @@ use strongroom_domain::UserId;
 use webauthn_rs::{Webauthn, WebauthnBuilder, prelude::Url};
 
 use crate::access::SignedIn;
-use crate::failure::Failure;
+use crate::failure::ApiError;
 
 /// Shows that a request comes from the server's own pages.
 pub const CSRF_HEADER: &str = "x-csrf-token";
@@ -174,9 +174,9 @@ impl Site {
     }
 
     /// Refuses requests that a browser marks as coming from another site.
-    pub fn require_not_foreign(&self, headers: &HeaderMap) -> Result<(), Failure> {
+    pub fn require_not_foreign(&self, headers: &HeaderMap) -> Result<(), ApiError> {
         let foreign =
-            Failure::CrossSite("the request came from another site: open this server's own pages");
+            ApiError::CrossSite("the request came from another site: open this server's own pages");
         let header_value = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
         if header_value("origin").is_some_and(|origin| origin != self.origin_text.as_bytes()) {
             return Err(foreign);
@@ -188,10 +188,14 @@ impl Site {
     }
 
     /// Refuses a request with a cookie unless it names its origin and has the session's token.
-    pub fn require_own_page(&self, headers: &HeaderMap, session: &SecretId) -> Result<(), Failure> {
+    pub fn require_own_page(
+        &self,
+        headers: &HeaderMap,
+        session: &SecretId,
+    ) -> Result<(), ApiError> {
         self.require_not_foreign(headers)?;
         if !headers.contains_key(header::ORIGIN) && !headers.contains_key("sec-fetch-site") {
-            return Err(Failure::CrossSite("send the header Origin: a cookie alone isn't enough"));
+            return Err(ApiError::CrossSite("send the header Origin: a cookie alone isn't enough"));
         }
         let expected_token = csrf_token(session);
         let received_token =
@@ -199,7 +203,7 @@ impl Site {
         if subtle::ConstantTimeEq::ct_eq(received_token, expected_token.as_bytes()).into() {
             return Ok(());
         }
-        Err(Failure::CrossSite("send the session's `csrf` in the header X-CSRF-Token"))
+        Err(ApiError::CrossSite("send the session's `csrf` in the header X-CSRF-Token"))
     }
 }
 

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     access::{Account, Credentials, Method, OwnPasskey, Session, SignedIn},
     caller::STEP_UP_S,
-    failure::Failure,
+    failure::ApiError,
     reasons,
 };
 
@@ -21,7 +21,7 @@ impl SignIn {
     pub async fn begin_step_up(
         &self,
         current: &CurrentSession,
-    ) -> Result<PasskeyQuestion, Failure> {
+    ) -> Result<PasskeyQuestion, ApiError> {
         let account = self.account(current).await?;
         self.begin_authentication(current.session.user, &account.passkeys())
     }
@@ -33,11 +33,11 @@ impl SignIn {
         ceremony: &str,
         credential: &PublicKeyCredential,
         from: IpAddr,
-    ) -> Result<SignedIn, Failure> {
+    ) -> Result<SignedIn, ApiError> {
         let now = self.now();
         // Another user's proof finds only that user's sessions.
         let step_up = |_, credentials: &mut Credentials| {
-            credentials.step_up(&current.secret, from, now).ok_or(Failure::SignInRefused)
+            credentials.step_up(&current.secret, from, now).ok_or(ApiError::SignInRefused)
         };
         let signed_in = self.prove(ceremony, credential, step_up).await?;
         let session = &signed_in.session;
@@ -48,7 +48,7 @@ impl SignIn {
     pub async fn begin_adding_passkey(
         &self,
         current: &CurrentSession,
-    ) -> Result<NewPasskeyQuestion, Failure> {
+    ) -> Result<NewPasskeyQuestion, ApiError> {
         self.require_recent_proof(current)?;
         let user = current.session.user;
         let account = self.account(current).await?;
@@ -64,25 +64,25 @@ impl SignIn {
         ceremony: &str,
         credential: &RegisterPublicKeyCredential,
         from: IpAddr,
-    ) -> Result<SignedIn, Failure> {
+    ) -> Result<SignedIn, ApiError> {
         self.require_recent_proof(current)?;
         let user = current.session.user;
         let now = self.now();
-        let open = self.open_ceremony(ceremony).ok_or(Failure::SignInRefused)?;
+        let open = self.open_ceremony(ceremony).ok_or(ApiError::SignInRefused)?;
         let Ceremony::AddPasskey { user: owner, state } = open.ceremony else {
-            return Err(Failure::SignInRefused);
+            return Err(ApiError::SignInRefused);
         };
         if owner != user {
-            return Err(Failure::SignInRefused);
+            return Err(ApiError::SignInRefused);
         }
         let passkey = self.finish_registration(credential, &state)?;
         let add = |credentials: &mut Credentials| {
             let signed_in = credentials.step_up(&current.secret, from, now);
-            let signed_in = signed_in.ok_or(Failure::Unauthenticated)?;
-            let account = credentials.account.as_mut().ok_or(Failure::Unauthenticated)?;
+            let signed_in = signed_in.ok_or(ApiError::Unauthenticated)?;
+            let account = credentials.account.as_mut().ok_or(ApiError::Unauthenticated)?;
             if account.passkeys.iter().any(|own| own.passkey.cred_id() == passkey.cred_id()) {
                 let reason = "this passkey is already registered: create another one";
-                return Err(Failure::Malformed(reason.to_owned()));
+                return Err(ApiError::Malformed(reason.to_owned()));
             }
             account.passkeys.push(OwnPasskey { passkey: passkey.clone(), may_be_copied: false });
             Ok(signed_in)
@@ -96,18 +96,18 @@ impl SignIn {
     pub async fn new_recovery_codes(
         &self,
         current: &CurrentSession,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, ApiError> {
         let user = current.session.user;
         let now = self.now();
         if !current.stepped_up(now) {
-            return Err(Failure::StepUpNeeded);
+            return Err(ApiError::StepUpNeeded);
         }
         let (codes, hashes) = recovery_code::generate_ten(user);
         let replace = |credentials: &mut Credentials| {
-            credentials.session(&current.secret, now).ok_or(Failure::Unauthenticated)?;
-            let account = credentials.account.as_mut().ok_or(Failure::Unauthenticated)?;
+            credentials.session(&current.secret, now).ok_or(ApiError::Unauthenticated)?;
+            let account = credentials.account.as_mut().ok_or(ApiError::Unauthenticated)?;
             account.recovery_codes.clone_from(&hashes);
-            Ok::<_, Failure>(())
+            Ok::<_, ApiError>(())
         };
         self.users.change(user, now, replace).await?;
         tracing::info!(%user, session = %current.session.id, "created recovery codes");
@@ -115,7 +115,7 @@ impl SignIn {
     }
 
     /// Returns the user's sessions, newest first.
-    pub async fn sessions(&self, user: UserId) -> Result<Vec<Session>, Failure> {
+    pub async fn sessions(&self, user: UserId) -> Result<Vec<Session>, ApiError> {
         Ok(self.users.get(user).await?.sessions(self.now()))
     }
 
@@ -124,30 +124,30 @@ impl SignIn {
         &self,
         user: UserId,
         should_end: impl Fn(&Session) -> bool,
-    ) -> Result<usize, Failure> {
+    ) -> Result<usize, ApiError> {
         let end = |credentials: &mut Credentials| Ok(credentials.end_sessions(&should_end));
         self.users.change(user, self.now(), end).await
     }
 
     /// Also allows users who have just signed in with a recovery code, because they need a new passkey.
-    fn require_recent_proof(&self, current: &CurrentSession) -> Result<(), Failure> {
+    fn require_recent_proof(&self, current: &CurrentSession) -> Result<(), ApiError> {
         let session = &current.session;
         let recovering = session.method == Method::RecoveryCode
             && self.now() < session.began_at.plus_seconds(STEP_UP_S);
         if recovering || current.stepped_up(self.now()) {
             Ok(())
         } else {
-            Err(Failure::StepUpNeeded)
+            Err(ApiError::StepUpNeeded)
         }
     }
 
     /// Sessions by invitation have none: the user's older account belongs to the holder of its
     /// passkeys.
-    async fn account(&self, current: &CurrentSession) -> Result<Account, Failure> {
+    async fn account(&self, current: &CurrentSession) -> Result<Account, ApiError> {
         if current.session.invitation.is_some() {
             return Err(Refusal::new(ErrorCode::RoleMissing, reasons::session_read_only()).into());
         }
         let credentials = self.users.get(current.session.user).await?;
-        credentials.account.ok_or(Failure::Unauthenticated)
+        credentials.account.ok_or(ApiError::Unauthenticated)
     }
 }

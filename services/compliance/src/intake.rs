@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
-    failure::Failure,
+    failure::ApiError,
     rest::{Id, Problem, SignInState, limits::time},
     sign_in::{Peer, request_signature::check_digest},
 };
@@ -98,7 +98,7 @@ async fn store_payee(
         intake.read::<PayeeRequest>("store_payee", socket, request).await?;
     // Another spelling of the address must not hide what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
-    payee.address = address.map_err(|error| Failure::Address(error.to_string()))?;
+    payee.address = address.map_err(|error| ApiError::Address(error.to_string()))?;
     payee.person.as_ref().map(check_names).transpose()?;
     let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_payee(parties, payee));
@@ -107,12 +107,12 @@ async fn store_payee(
     Ok(Json(json!({ "record": record })))
 }
 
-fn check_names(person: &Person) -> Result<(), Failure> {
+fn check_names(person: &Person) -> Result<(), ApiError> {
     let fits = |name: &String| (1..=MAX_NAME_CHARACTERS).contains(&name.trim().chars().count());
     if (1..=MAX_NAMES).contains(&person.names.len()) && person.names.iter().all(fits) {
         return Ok(());
     }
-    Err(Failure::Malformed(format!(
+    Err(ApiError::Malformed(format!(
         "`names` must have 1 to {MAX_NAMES} names of 1 to {MAX_NAME_CHARACTERS} characters"
     )))
 }
@@ -131,7 +131,7 @@ impl Intake {
         Router::new()
             .route("/api/v1/clients/{id}/person", post(store_person))
             .route("/api/v1/clients/{id}/payees", post(store_payee))
-            .method_not_allowed_fallback(|| async { Problem(Failure::Method) })
+            .method_not_allowed_fallback(|| async { Problem(ApiError::Method) })
             .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
             .with_state(Arc::new(self))
     }
@@ -143,42 +143,42 @@ impl Intake {
         operation: &str,
         socket: SocketAddr,
         request: Request,
-    ) -> Result<(UserId, T), Failure> {
+    ) -> Result<(UserId, T), ApiError> {
         let SignInState { sign_in, rates } = &self.entrance;
         let (parts, body) = request.into_parts();
         let Peer(address) = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
         let caller = sign_in.by_signature(&parts, address);
-        if matches!(caller, Err(Failure::RequestSignature(_))) {
+        if matches!(caller, Err(ApiError::RequestSignature(_))) {
             rates.failed(address)?;
         }
         let caller = caller?;
         rates.take(&caller)?;
         require_right(&caller, operation)?;
         let body = axum::body::to_bytes(body, Limits::default().max_body_bytes).await;
-        let body = body.map_err(|_too_long| Failure::TooLarge)?;
-        check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
+        let body = body.map_err(|_too_long| ApiError::TooLarge)?;
+        check_digest(&parts.headers, &body).map_err(ApiError::RequestSignature)?;
         // The error can quote the body, so only the caller gets it.
         let content = serde_json::from_slice(&body);
-        Ok((caller.user, content.map_err(|error| Failure::Malformed(error.to_string()))?))
+        Ok((caller.user, content.map_err(|error| ApiError::Malformed(error.to_string()))?))
     }
 
     /// Stores something about a client of the log, on a thread that may block.
     async fn run(
         intake: &Arc<Self>,
         client: ClientId,
-        work: impl FnOnce(&Self) -> Result<Digest, Failure> + Send + 'static,
-    ) -> Result<Digest, Failure> {
+        work: impl FnOnce(&Self) -> Result<Digest, ApiError> + Send + 'static,
+    ) -> Result<Digest, ApiError> {
         intake.require_client(client).await?;
         let intake = Arc::clone(intake);
         let done = tokio::task::spawn_blocking(move || {
             let _storing = STORING.lock().unwrap_or_else(PoisonError::into_inner);
             work(&intake)
         });
-        done.await.map_err(|error| Failure::Unavailable(error.to_string()))?
+        done.await.map_err(|error| ApiError::Unavailable(error.to_string()))?
     }
 
     /// Refuses a client who has no account, or has left.
-    async fn require_client(&self, client: ClientId) -> Result<(), Failure> {
+    async fn require_client(&self, client: ClientId) -> Result<(), ApiError> {
         let exists = || self.custody.read(|state| state.account_holders.contains_key(&client));
         if !exists() {
             // The custody server may have opened the client a moment ago.
@@ -186,10 +186,10 @@ impl Intake {
                 matches!(timeout(LOG_TIMEOUT, self.custody.refresh()).await, Ok(Ok(())));
             if !exists() {
                 return Err(if is_current {
-                    Failure::NotFound { what: "client", id: client.to_string() }
+                    ApiError::NotFound { what: "client", id: client.to_string() }
                 } else {
                     let reason = "the copy of the log lacks this client, but is behind: try again";
-                    Failure::Unavailable(reason.to_owned())
+                    ApiError::Unavailable(reason.to_owned())
                 });
             }
         }
@@ -200,7 +200,7 @@ impl Intake {
         Ok(())
     }
 
-    fn add_person(&self, parties: RequestParties, person: &Person) -> Result<Digest, Failure> {
+    fn add_person(&self, parties: RequestParties, person: &Person) -> Result<Digest, ApiError> {
         let subject = SubjectId::from(parties.client);
         let record = Record::json(subject, Purpose::Identity, Kind::Person, clock::now(), person)?;
         let earlier = self.store.private.records_about(subject, Purpose::Identity, GENERAL)?;
@@ -227,7 +227,11 @@ impl Intake {
         Ok(commitment)
     }
 
-    fn add_payee(&self, parties: RequestParties, request: PayeeRequest) -> Result<Digest, Failure> {
+    fn add_payee(
+        &self,
+        parties: RequestParties,
+        request: PayeeRequest,
+    ) -> Result<Digest, ApiError> {
         let payee = request.payee(&self.store.private, parties.client)?;
         let mailbox = self.store.ids.payee(parties.client, payee.network, &payee.address);
         let mut is_first = true;
@@ -257,7 +261,7 @@ impl Intake {
     }
 
     /// Stores a record in the service account's name, unless such data was erased.
-    fn add(&self, parties: RequestParties, mut record: Record) -> Result<Digest, Failure> {
+    fn add(&self, parties: RequestParties, mut record: Record) -> Result<Digest, ApiError> {
         let RequestParties { service_account, client } = parties;
         let subject = record.head.subject;
         let purpose = record.head.purpose;

@@ -9,7 +9,7 @@ use strongroom_api::{
     application::Application,
     config::{Config, Limits},
     connections::Serving,
-    failure::Failure,
+    failure::ApiError,
     graphql::{self, Graph},
     rest::{self, Problem, ServerAddress, Shared},
     sign_in::SignIn,
@@ -149,7 +149,7 @@ pub(super) fn starting(head: Position, progress: watch::Receiver<Position>) -> R
     let wait = move || {
         let reason =
             format!("the server is starting: it has read {} of {head} entries", *progress.borrow());
-        async move { Problem(Failure::Unavailable(reason)) }
+        async move { Problem(ApiError::Unavailable(reason)) }
     };
     Router::new().route("/healthz", get(rest::system::healthz)).fallback(wait)
 }

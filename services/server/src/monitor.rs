@@ -12,7 +12,7 @@ use strongroom_api::{
     application::Application,
     config::Config,
     connections::Serving,
-    failure::Failure,
+    failure::ApiError,
     rest::{Problem, system},
 };
 use tokio::{net::TcpListener, sync::watch};
@@ -77,7 +77,7 @@ fn metrics_response(text: String) -> impl IntoResponse {
 
 fn waiting_routes() -> Router {
     let readyz = || async {
-        Problem(Failure::Unavailable("the server waits for the log, or still reads it".to_owned()))
+        Problem(ApiError::Unavailable("the server waits for the log, or still reads it".to_owned()))
     };
     let metrics = || async { metrics_response(WAITING_METRICS.to_owned()) };
     Router::new()

@@ -30,7 +30,7 @@ use super::{
 use crate::{
     application::{Application, Paging, as_written, key_column},
     caller::Caller,
-    failure::Failure,
+    failure::ApiError,
     projections::{ENDPOINTS, Endpoint},
 };
 
@@ -69,7 +69,7 @@ pub(super) fn routes() -> Router<Shared> {
                          caller: Caller,
                          Id(id): Id<String>| async move {
             if let Some(key) = endpoint.projection.column(key_column(endpoint.projection)) {
-                key.parse(&id).map_err(|error| Failure::Malformed(error.to_string()))?;
+                key.parse(&id).map_err(|error| ApiError::Malformed(error.to_string()))?;
             }
             let item = application.item(&caller, endpoint.projection, endpoint.details, id).await?;
             Ok::<_, Problem>(Json(item))
@@ -132,7 +132,7 @@ fn csv_page(
 pub fn read_query(
     endpoint: &Endpoint,
     parameters: &[(String, String)],
-) -> Result<(Filter, Paging), Failure> {
+) -> Result<(Filter, Paging), ApiError> {
     let mut filter = Filter::default();
     let mut paging = Paging::default();
     let mut sort = None;
@@ -140,7 +140,7 @@ pub fn read_query(
     let mut given = BTreeSet::new();
     for (name, value) in parameters {
         if !given.insert(name.as_str()) {
-            return Err(Failure::Malformed(format!("{name} is given twice: give it once")));
+            return Err(ApiError::Malformed(format!("{name} is given twice: give it once")));
         }
         let is_lookup = endpoint.lookups().any(|lookup| lookup.name == name);
         match name.as_str() {
@@ -164,7 +164,7 @@ pub fn read_query(
                 let column = endpoint.filters().find(|column| column.name == name);
                 let column = column.ok_or_else(|| unknown(endpoint, name))?;
                 let value =
-                    column.parse(value).map_err(|error| Failure::Malformed(error.to_string()))?;
+                    column.parse(value).map_err(|error| ApiError::Malformed(error.to_string()))?;
                 filter.cells.push((column.name, value));
             }
         }
@@ -175,31 +175,31 @@ pub fn read_query(
     if let Some(column) = sort {
         // Rows without a label have no value, and forms send no empty fields.
         let after = paging.after.map(|_| column.parse(after_value.unwrap_or_default()));
-        let after = after.transpose().map_err(|error| Failure::Malformed(error.to_string()))?;
+        let after = after.transpose().map_err(|error| ApiError::Malformed(error.to_string()))?;
         filter = filter.sorted_by(column.name, after);
     }
     Ok((filter, paging))
 }
 
-fn parse<T: std::str::FromStr>(name: &str, value: &str, expected: &str) -> Result<T, Failure> {
-    let malformed = |_| Failure::Malformed(format!("{name} can't be `{value}`: use {expected}"));
+fn parse<T: std::str::FromStr>(name: &str, value: &str, expected: &str) -> Result<T, ApiError> {
+    let malformed = |_| ApiError::Malformed(format!("{name} can't be `{value}`: use {expected}"));
     value.parse().map_err(malformed)
 }
 
-fn unknown(endpoint: &Endpoint, name: &str) -> Failure {
+fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
     let mut parameters: Vec<_> =
         endpoint.filters().chain(endpoint.lookups()).map(|column| column.name).collect();
     parameters.extend(["limit", "after", "newest_first", "sort", "after_value"]);
-    Failure::Malformed(format!(
+    ApiError::Malformed(format!(
         "there is no parameter `{name}` here: use {}",
         parameters.join(", ")
     ))
 }
 
-fn unsorted(endpoint: &Endpoint, name: &str) -> Failure {
+fn unsorted(endpoint: &Endpoint, name: &str) -> ApiError {
     let columns: Vec<_> = endpoint.sortable().map(|column| column.name).collect();
     let columns = if columns.is_empty() { "nothing".to_owned() } else { columns.join(", ") };
-    Failure::Malformed(format!("this list can't be sorted by `{name}`, but by {columns}"))
+    ApiError::Malformed(format!("this list can't be sorted by `{name}`, but by {columns}"))
 }
 
 /// A caller who likes both formats equally, or neither, gets JSON.

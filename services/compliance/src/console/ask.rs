@@ -7,7 +7,7 @@ use axum::{
     extract::{Path, State},
 };
 use serde::Deserialize;
-use strongroom_api::{failure::Failure, rest::Problem, sign_in::Peer};
+use strongroom_api::{failure::ApiError, rest::Problem, sign_in::Peer};
 use strongroom_console::frame::Page;
 use strongroom_domain::{SubjectId, TransferId};
 
@@ -51,7 +51,7 @@ async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<
         let Peer(address) = from;
         site.entrance.rates.failed(address)?;
         let id = "behind this link".to_owned();
-        return Err(Failure::NotFound { what: "question", id }.into());
+        return Err(ApiError::NotFound { what: "question", id }.into());
     };
     Ok(question)
 }
@@ -79,7 +79,7 @@ pub(super) async fn respond(
     let question = find(&site, from, &mailbox, &transfer).await?;
     let name = name.trim().to_owned();
     if !["yes", "no"].contains(&agree.as_str()) || name.is_empty() || name.len() > MAX_NAME_BYTES {
-        return Err(Failure::Malformed("write your name, and press yes or no".to_owned()).into());
+        return Err(ApiError::Malformed("write your name, and press yes or no".to_owned()).into());
     }
     let mailbox = question.mailbox;
     let about = question.about.clone();

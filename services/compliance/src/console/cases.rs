@@ -5,7 +5,7 @@ use askama::Template;
 use axum::{Json, extract::Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::{
     escape::Markup,
     format::{full_time, user},
@@ -70,8 +70,8 @@ fn describe(what: &CaseEvent) -> String {
     }
 }
 
-fn case_id(id: &str) -> Result<Uuid, Failure> {
-    id.parse().map_err(|_| Failure::NotFound { what: "case", id: id.to_owned() })
+fn case_id(id: &str) -> Result<Uuid, ApiError> {
+    id.parse().map_err(|_| ApiError::NotFound { what: "case", id: id.to_owned() })
 }
 
 pub(super) async fn page(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
@@ -116,7 +116,7 @@ pub(super) async fn add(
         Kind::Assign => {
             let users = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
             let advice = "write the users’ ids, with spaces between them";
-            CaseEvent::Assigned(users.map_err(|_| Failure::Malformed(advice.to_owned()))?)
+            CaseEvent::Assigned(users.map_err(|_| ApiError::Malformed(advice.to_owned()))?)
         }
         Kind::Note => CaseEvent::Noted(text),
         Kind::Stop => CaseEvent::Stopped(payment(&officer, &text)?),
@@ -135,7 +135,7 @@ pub(super) async fn add(
     Ok(Json(json!({})))
 }
 
-fn payment(officer: &Officer, id: &str) -> Result<ScreeningSubject, Failure> {
+fn payment(officer: &Officer, id: &str) -> Result<ScreeningSubject, ApiError> {
     let about = officer.site.custody.read(|state| open_payment(state, id));
-    about.ok_or_else(|| Failure::NotFound { what: "open transfer", id: id.to_owned() })
+    about.ok_or_else(|| ApiError::NotFound { what: "open transfer", id: id.to_owned() })
 }

@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
 };
 use serde::Deserialize;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::{
     ClientId, Digest, SubjectId, Timestamp, UserId, clients::ClientStatus, subjects::Purpose,
@@ -88,7 +88,7 @@ pub(super) async fn page(
     Path(id): Path<String>,
     Query(ClientQuery { payment }): Query<ClientQuery>,
 ) -> Result<Page, Problem> {
-    let unknown = || Failure::NotFound { what: "client", id: id.clone() };
+    let unknown = || ApiError::NotFound { what: "client", id: id.clone() };
     let subject: SubjectId = id.parse().map_err(|_| unknown())?;
     let reader = officer.user;
     let data = officer.site.run(move |site| client_data(site, subject, payment, reader));

@@ -14,7 +14,7 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_chains::parse_address;
 use strongroom_console::{
     escape::Markup,
@@ -333,7 +333,7 @@ impl DecisionForm {
         site: &Site,
         payment: &WaitingPayment,
         record: Digest,
-    ) -> Result<Option<Value>, Failure> {
+    ) -> Result<Option<Value>, ApiError> {
         let about = &payment.about;
         let (ending, to) = match self.what {
             ChosenOutcome::Wait => return Ok(None),
@@ -346,12 +346,12 @@ impl DecisionForm {
         };
         // The custody server checks the address too, but it must never get a name that was typed into this field.
         let to = parse_address(payment.details.network, to);
-        let to = to.map_err(|error| Failure::Address(error.to_string()))?;
+        let to = to.map_err(|error| ApiError::Address(error.to_string()))?;
         if let Some(list) = list_naming(site, &to) {
             let reason = format!(
                 "this address is on the list “{list}”, so it can't be paid: use another one, or let the deposit wait"
             );
-            return Err(Failure::Malformed(reason));
+            return Err(ApiError::Malformed(reason));
         }
         let hold_deposit =
             json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
@@ -365,15 +365,16 @@ pub(super) async fn decide(
     Path(id): Path<String>,
     Json(form): Json<DecisionForm>,
 ) -> Result<Json<Value>, Problem> {
-    let decided = || Failure::NotFound { what: "transfer that waits for officers", id: id.clone() };
+    let decided =
+        || ApiError::NotFound { what: "transfer that waits for officers", id: id.clone() };
     let payment = find_payment(&officer, &id).ok_or_else(decided)?;
     if form.reason.trim().is_empty() {
-        return Err(Failure::Malformed("write a reason".to_owned()).into());
+        return Err(ApiError::Malformed("write a reason".to_owned()).into());
     }
     let is_open = payment.checks.iter().any(|(check, _)| *check == form.check);
     if !is_open || proposed_decision(&officer, &payment.about).is_some() {
         let reason = "another officer was faster: load the page again";
-        return Err(Failure::Malformed(reason.to_owned()).into());
+        return Err(ApiError::Malformed(reason.to_owned()).into());
     }
     // A wrong address is refused before the reason is stored.
     form.subject(&officer.site, &payment, Digest::ZERO)?;

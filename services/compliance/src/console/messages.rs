@@ -4,7 +4,7 @@ use askama::Template;
 use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::SubjectId;
 
@@ -49,6 +49,6 @@ pub(super) async fn respond(
     let reason = format!("{reason} ({})", officer.user);
     let response =
         move |store: &ComplianceStore| store.respond(mailbox, &about, agree == "yes", &reason);
-    let record = officer.site.store.run(response).await.map_err(Failure::from)?;
+    let record = officer.site.store.run(response).await.map_err(ApiError::from)?;
     Ok(Json(json!({ "record": record })))
 }

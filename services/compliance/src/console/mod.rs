@@ -23,7 +23,7 @@ use axum::{
 use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
-    failure::Failure,
+    failure::ApiError,
     rest::{Problem, SignInState, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
@@ -75,18 +75,18 @@ impl Site {
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let site = self.clone();
         Ok(self.store.run(move |_| work(&site)).await?)
     }
 }
 
 /// Says why the custody server didn't record something.
-fn not_recorded(error: StepError) -> Failure {
+fn not_recorded(error: StepError) -> ApiError {
     match error {
-        StepError::Failed(reason) => Failure::Malformed(reason.to_string()),
-        StepError::Unavailable(reason) => Failure::Unavailable(reason.to_string()),
-        StepError::Corrupt(reason) => Failure::Unavailable(reason),
+        StepError::Failed(reason) => ApiError::Malformed(reason.to_string()),
+        StepError::Unavailable(reason) => ApiError::Unavailable(reason.to_string()),
+        StepError::Corrupt(reason) => ApiError::Unavailable(reason),
     }
 }
 
@@ -106,16 +106,16 @@ impl FromRequestParts<Site> for Officer {
         let Some(caller) = parts.extensions.get::<Caller>().cloned() else {
             let Peer(address) = Peer::from_request_parts(parts, site).await?;
             site.entrance.rates.failed(address)?;
-            return Err(Problem(Failure::Unauthenticated));
+            return Err(Problem(ApiError::Unauthenticated));
         };
         site.entrance.rates.take(&caller)?;
         // Here even reading needs a passkey, because the pages show personal data.
         if caller.via == Credential::Guest {
-            return Err(Problem(Failure::StepUpNeeded));
+            return Err(Problem(ApiError::StepUpNeeded));
         }
         if !caller.roles.contains(&Role::Compliance) {
             let reason = reasons::compliance_role_required();
-            return Err(Failure::from(Refusal::new(ErrorCode::RoleMissing, reason)).into());
+            return Err(ApiError::from(Refusal::new(ErrorCode::RoleMissing, reason)).into());
         }
         let has_stepped_up = caller.stepped_up();
         Ok(Self { site: site.clone(), user: caller.user, now: caller.at, has_stepped_up })
@@ -136,7 +136,7 @@ impl Officer {
     async fn with_cases<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Cases<'_>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let user = self.user;
         let now = self.now;
         Ok(self.site.store.run(move |store| work(&Cases { store, user, now })).await?)
@@ -182,7 +182,7 @@ async fn redirect_to_custody_server(
     uri: Uri,
 ) -> Response {
     if method != Method::GET {
-        return Problem(Failure::Method).into_response();
+        return Problem(ApiError::Method).into_response();
     }
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     Redirect::to(&format!("{}{path}", site.server)).into_response()

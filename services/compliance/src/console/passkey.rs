@@ -5,7 +5,7 @@ use askama::Template;
 use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::{
     UserId, approval_key::ApprovalKey, governance::UserChange, proposal::Subject,
@@ -61,9 +61,9 @@ pub(super) async fn propose(
 ) -> Result<Json<Value>, Problem> {
     // Otherwise a stolen session would be enough to propose an attacker's key.
     if !officer.has_stepped_up {
-        return Err(Problem(Failure::StepUpNeeded));
+        return Err(Problem(ApiError::StepUpNeeded));
     }
-    let refused = || Failure::Malformed("propose a passkey of your own, for this site".to_owned());
+    let refused = || ApiError::Malformed("propose a passkey of your own, for this site".to_owned());
     let Subject::Users(UserChange::AddKey { user, key }) = subject else {
         return Err(refused().into());
     };

@@ -10,7 +10,7 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::{
     escape::Markup,
     format::{copyable_id, full_time, list_amount, name, words},
@@ -207,8 +207,8 @@ pub(super) fn readable(content: &[u8]) -> String {
 }
 
 /// Finds a record, and notes who reads it.
-async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), Failure> {
-    let unknown = || Failure::NotFound { what: "record", id: id.to_owned() };
+async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), ApiError> {
+    let unknown = || ApiError::NotFound { what: "record", id: id.to_owned() };
     let commitment: Digest = id.parse().map_err(|_| unknown())?;
     let reader = officer.user;
     let record = officer.site.run(move |site| {

@@ -24,7 +24,7 @@ use std::{
     str::FromStr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use strongroom_api::failure::Failure;
+use strongroom_api::failure::ApiError;
 use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, subjects::Purpose};
 use strongroom_secrets::{DisposableKeys, DurableFileError, Secret};
 use strongroom_worker::StepError;
@@ -80,7 +80,7 @@ impl From<StoreError> for StepError {
     }
 }
 
-impl From<StoreError> for Failure {
+impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         let reason = error.to_string();
         match error {

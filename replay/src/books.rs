@@ -1,7 +1,7 @@
 //! Double-entry bookkeeping from the journal entries alone, to check the balances in the log's
 //! state.
 
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
@@ -65,7 +65,7 @@ impl Books {
         &mut self,
         state: &State,
         recorded_event: RecordedEvent<'_>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         let position = recorded_event.head.position.get();
         if let Event::Wallet(WalletEvent::TransferPosted(transfer_posted)) = recorded_event.event {
             return self.book_internal_transfer(state, position, transfer_posted);
@@ -82,7 +82,7 @@ impl Books {
             | AccountEvent::HoldVoided(_)
             | AccountEvent::NameRequested(_) => return Ok(()),
         };
-        let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
+        let unbalanced = |message: String| LogFinding::at(Fault::Unbalanced, position, message);
         let active_account = state.accounts.get(&id).and_then(|account| account.active().ok());
         let Some(active_account) = active_account else {
             return Err(unbalanced(format!("account {id} moves money, but doesn't exist")));
@@ -121,14 +121,14 @@ impl Books {
     }
 
     /// Checks after an entry's last event that its book transfer gave as much of each asset as it took.
-    pub fn check_clearing(&mut self, state: &State, position: u64) -> Result<(), Finding> {
+    pub fn check_clearing(&mut self, state: &State, position: u64) -> Result<(), LogFinding> {
         while let Some(asset) = self.in_clearing.pop_first() {
             let clearing = self.accounts.get(&(asset, LedgerAccount::Clearing));
             let Totals { debits, credits } = clearing.copied().unwrap_or_default();
             if debits != credits {
                 let [taken, given] = [credits, debits].map(|sum| display_amount(state, asset, sum));
                 let message = format!("book transfers of {asset} took {taken}, but gave {given}");
-                return Err(Finding::at(Fault::Unbalanced, position, message));
+                return Err(LogFinding::at(Fault::Unbalanced, position, message));
             }
         }
         Ok(())
@@ -140,8 +140,8 @@ impl Books {
         state: &State,
         position: u64,
         transfer_posted: &TransferPosted,
-    ) -> Result<(), Finding> {
-        let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
+    ) -> Result<(), LogFinding> {
+        let unbalanced = |message: String| LogFinding::at(Fault::Unbalanced, position, message);
         for entry in &transfer_posted.entries {
             let (LedgerAccount::Custody(_), LedgerAccount::Custody(_)) =
                 (entry.debit, entry.credit)
@@ -164,8 +164,8 @@ impl Books {
         position: u64,
         asset: Asset,
         entry: &JournalEntry,
-    ) -> Result<(), Finding> {
-        let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
+    ) -> Result<(), LogFinding> {
+        let unbalanced = |message: String| LogFinding::at(Fault::Unbalanced, position, message);
         for account in [entry.debit, entry.credit] {
             if !can_hold(state, account, asset) {
                 return Err(unbalanced(format!("{} can't hold {asset}", ledger_account(account))));
@@ -186,7 +186,7 @@ impl Books {
     }
 
     /// Adds up all accounts again, and compares the sums with those of the assets.
-    pub fn check(&self, state: &State, position: u64) -> Result<(), Finding> {
+    pub fn check(&self, state: &State, position: u64) -> Result<(), LogFinding> {
         let mut recomputed: BTreeMap<Asset, Totals> = BTreeMap::new();
         for (asset, _, totals) in self.accounts() {
             let sum = recomputed.entry(asset).or_default();
@@ -194,7 +194,7 @@ impl Books {
                 sum.debits.checked_add(totals.debits).zip(sum.credits.checked_add(totals.credits));
             let Some((debits, credits)) = new_sums else {
                 let message = format!("the sums of {asset} exceed 2^128 base units");
-                return Err(Finding::at(Fault::Unbalanced, position, message));
+                return Err(LogFinding::at(Fault::Unbalanced, position, message));
             };
             *sum = Totals { debits, credits };
         }
@@ -212,7 +212,7 @@ impl Books {
                 describe(&self.assets)
             ),
         };
-        Err(Finding::at(Fault::Unbalanced, position, message))
+        Err(LogFinding::at(Fault::Unbalanced, position, message))
     }
 }
 

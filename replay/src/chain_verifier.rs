@@ -2,7 +2,7 @@
 //! roots, the Merkle tree, and what the auditor knew before. No custody rule is checked here.
 
 use crate::{
-    finding::{Fault, Finding},
+    finding::{Fault, LogFinding},
     name::{LogName, Origin, Witnessed},
     prepared::Prepared,
 };
@@ -57,7 +57,7 @@ pub(crate) enum Stop {
     /// The chain is broken. Later entries can show more precisely what happened.
     Chain(ChainError),
     /// Later entries wouldn't add anything.
-    Found(Finding),
+    Found(LogFinding),
 }
 
 /// Checks only the chain and the tree ([`ChainVerifier`]), or the custody rules too
@@ -96,13 +96,13 @@ impl ChainVerifier {
     }
 
     /// Checks the last entry against what the auditor knows from elsewhere.
-    fn check_expected(&self) -> Result<(), Finding> {
+    fn check_expected(&self) -> Result<(), LogFinding> {
         let Head { position, leaf } = self.chain.head();
         if let Some(expected) = self.expected.genesis.filter(|pinned| *pinned != leaf)
             && position.get() == 1
         {
             let message = format!("entry 1 has leaf {leaf}, but --genesis says {expected}");
-            return Err(Finding::at(Fault::OtherGenesis, position, message));
+            return Err(LogFinding::at(Fault::OtherGenesis, position, message));
         }
         if let Some(pinned) = self.expected.head
             && pinned.position == position
@@ -111,13 +111,13 @@ impl ChainVerifier {
             let expected = pinned.leaf;
             let message =
                 format!("entry {position} has leaf {leaf}, but --expect-head says {expected}");
-            return Err(Finding::at(Fault::OtherHead, position.get(), message));
+            return Err(LogFinding::at(Fault::OtherHead, position.get(), message));
         }
         self.check_witnessed(position.get())
     }
 
     /// Checks that the log has the checkpoint's name and begins with its tree.
-    fn check_witnessed(&self, position: u64) -> Result<(), Finding> {
+    fn check_witnessed(&self, position: u64) -> Result<(), LogFinding> {
         let Some(Witnessed { origin, tree }) = self.expected.seen else { return Ok(()) };
         if position == 1
             && let Some(own) = self.name.origin()
@@ -127,7 +127,7 @@ impl ChainVerifier {
                 "the checkpoint belongs to {origin}, but this log is {own}: use a checkpoint of this \
                  log"
             );
-            return Err(Finding::from_fault(Fault::BadCheckpoint, message));
+            return Err(LogFinding::from_fault(Fault::BadCheckpoint, message));
         }
         // A root takes several hashes, so it isn't computed for every entry.
         if tree.size != position {
@@ -143,11 +143,11 @@ impl ChainVerifier {
              witnesses saw {}: this log has another history",
             tree.root
         );
-        Err(Finding::at(Fault::Forked, position, message))
+        Err(LogFinding::at(Fault::Forked, position, message))
     }
 
     /// Refuses a checkpoint of all entries so far if its keys were replaced in one of them, because an attacker may have these.
-    fn require_keys_in_force(&self, origin: Origin) -> Result<(), Finding> {
+    fn require_keys_in_force(&self, origin: Origin) -> Result<(), LogFinding> {
         if !self.name.has_replaced_keys_of(origin) {
             return Ok(());
         }
@@ -155,12 +155,12 @@ impl ChainVerifier {
             "the checkpoint belongs to {origin}, whose keys were replaced in an entry that it covers: \
              use the log's new policy, and a checkpoint by its new keys"
         );
-        Err(Finding::from_fault(Fault::BadCheckpoint, message))
+        Err(LogFinding::from_fault(Fault::BadCheckpoint, message))
     }
 
     /// Refuses a checkpoint from before or after another rollback of the log. It has another root because a quorum gave
     /// up entries, which isn't evidence of a fork.
-    fn require_same_history(&self, origin: Origin) -> Result<(), Finding> {
+    fn require_same_history(&self, origin: Origin) -> Result<(), LogFinding> {
         let own_rollback = self.name.origin().map_or(0, |own| own.rollback);
         let rolled_back = self.name.rolled_back();
         let later_rollback =
@@ -180,18 +180,18 @@ impl ChainVerifier {
         } else {
             return Ok(());
         };
-        Err(Finding::from_fault(Fault::BadCheckpoint, message))
+        Err(LogFinding::from_fault(Fault::BadCheckpoint, message))
     }
 
     /// Checks the end of the log.
-    pub(crate) fn finish(&self) -> Result<LogSummary, Finding> {
+    pub(crate) fn finish(&self) -> Result<LogSummary, LogFinding> {
         let head = self.head();
         if head.position.get() == 0 {
             let message = "the log has no entries: expected a genesis entry";
-            return Err(Finding::from_fault(Fault::Truncated, message));
+            return Err(LogFinding::from_fault(Fault::Truncated, message));
         }
         if let Some(pinned) = self.expected.head.filter(|pinned| pinned.position > head.position) {
-            return Err(Finding::truncated(head, format!("entry {}", pinned.position)));
+            return Err(LogFinding::truncated(head, format!("entry {}", pinned.position)));
         }
         let entries = head.position.get();
         if let Some(seen) = self.expected.seen.filter(|seen| seen.tree.size > entries) {
@@ -205,7 +205,7 @@ impl ChainVerifier {
                  truncated or rolled back",
                 seen.tree.size
             );
-            return Err(Finding::at(Fault::Truncated, entries, message));
+            return Err(LogFinding::at(Fault::Truncated, entries, message));
         }
         let rolled_back = self.name.rolled_back().iter().map(|(position, event)| RolledBack {
             position: *position,

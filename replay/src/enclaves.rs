@@ -3,7 +3,7 @@
 
 use crate::{
     chain_verifier::Expected,
-    finding::Finding,
+    finding::LogFinding,
     source::LogSource,
     verifier::{CheckedEntry, walk},
 };
@@ -76,12 +76,13 @@ pub struct EnclaveCheck {
 
 impl Collateral {
     /// Reads files in the JSON of `dcap-qvl`. They need no trust, because Intel has signed their parts.
-    pub fn read(paths: &[impl AsRef<Path>], now_s: u64) -> Result<Self, Finding> {
+    pub fn read(paths: &[impl AsRef<Path>], now_s: u64) -> Result<Self, LogFinding> {
         let mut files = Vec::new();
         for path in paths.iter().map(AsRef::<Path>::as_ref) {
-            let json = std::fs::read(path).map_err(|error| Finding::io(path, error))?;
-            let mut file: QuoteCollateralV3 = serde_json::from_slice(&json)
-                .map_err(|error| Finding::io(path, format!("this is not collateral: {error}")))?;
+            let json = std::fs::read(path).map_err(|error| LogFinding::io(path, error))?;
+            let mut file: QuoteCollateralV3 = serde_json::from_slice(&json).map_err(|error| {
+                LogFinding::io(path, format!("this is not collateral: {error}"))
+            })?;
             // Each proof has its host's certificate. With one here, the file would fit only that host.
             file.pck_certificate_chain = None;
             files.push(file);
@@ -135,7 +136,7 @@ pub fn enclaves(
     collateral: &Collateral,
     source: LogSource,
     expected: Expected,
-) -> Result<Vec<EnclaveCheck>, Finding> {
+) -> Result<Vec<EnclaveCheck>, LogFinding> {
     let mut checks = Vec::new();
     let check_entry = |checked: CheckedEntry<'_>| {
         for (stream, event) in &checked.recorded.events {

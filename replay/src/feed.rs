@@ -2,7 +2,7 @@
 //! an entry only after those before it. Only a few batches are in memory at a time.
 
 use crate::{
-    finding::Finding,
+    finding::LogFinding,
     prepared::{Depth, Prepared, Raw},
     source::{LogSource, PAGE_ENTRIES},
 };
@@ -22,7 +22,7 @@ const MAX_QUEUED_BATCHES: usize = 2;
 struct Batch {
     entries: VecDeque<Prepared>,
     /// Why nothing follows: the source has ended, or there was an error.
-    end: Option<Result<(), Finding>>,
+    end: Option<Result<(), LogFinding>>,
 }
 
 /// Entries that are ready to be checked.
@@ -84,7 +84,7 @@ impl Feed<'_> {
     }
 
     /// Returns the next entry, or `None` at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<Prepared>, Finding> {
+    pub(crate) fn next(&mut self) -> Result<Option<Prepared>, LogFinding> {
         match self {
             Self::Direct(source) => {
                 Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Rules)))
@@ -94,7 +94,7 @@ impl Feed<'_> {
     }
 
     /// Returns the source. Call it only at the end, because it ends the other threads.
-    pub(crate) fn source(&mut self) -> Result<&mut LogSource, Finding> {
+    pub(crate) fn source(&mut self) -> Result<&mut LogSource, LogFinding> {
         match self {
             Self::Direct(source) => Ok(source),
             Self::Threads(threads) => threads.source(),
@@ -102,8 +102,8 @@ impl Feed<'_> {
     }
 }
 
-fn thread_ended() -> Finding {
-    Finding::unreadable("the thread that reads the source ended unexpectedly")
+fn thread_ended() -> LogFinding {
+    LogFinding::unreadable("the thread that reads the source ended unexpectedly")
 }
 
 /// After a fault a worker may still have the source, but its bar must not stay above the result.
@@ -114,7 +114,7 @@ impl Drop for Threads {
 }
 
 impl Threads {
-    fn next(&mut self) -> Result<Option<Prepared>, Finding> {
+    fn next(&mut self) -> Result<Option<Prepared>, LogFinding> {
         while self.batch.entries.is_empty() {
             // Entries before an error are checked first, because they can explain it.
             if let Some(end) = &self.batch.end {
@@ -131,7 +131,7 @@ impl Threads {
     }
 
     /// Ends the workers, and gets the source back.
-    fn source(&mut self) -> Result<&mut LogSource, Finding> {
+    fn source(&mut self) -> Result<&mut LogSource, LogFinding> {
         // All receivers are dropped first, because a worker that still has one would wait for it.
         let threads: Vec<_> = self.workers.drain(..).map(|worker| worker.thread).collect();
         if let Some(source) = threads.into_iter().find_map(|thread| thread.join().ok().flatten()) {
@@ -171,7 +171,7 @@ impl Worker {
 }
 
 /// Reads a batch. If nothing follows, also returns why: the source has ended, or there was an error.
-fn read_batch(source: &mut LogSource) -> (Vec<Raw>, Option<Result<(), Finding>>) {
+fn read_batch(source: &mut LogSource) -> (Vec<Raw>, Option<Result<(), LogFinding>>) {
     let mut batch = Vec::with_capacity(PAGE_ENTRIES);
     let mut bytes = 0_usize;
     while bytes < BATCH_BYTES && batch.len() < PAGE_ENTRIES {

@@ -66,7 +66,7 @@ faults! {
 /// One fault of a log.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Finding {
+pub struct LogFinding {
     pub fault: Fault,
     /// The entry, if the fault belongs to one.
     pub position: Option<u64>,
@@ -74,7 +74,7 @@ pub struct Finding {
     pub message: String,
 }
 
-impl Finding {
+impl LogFinding {
     /// A fault of one entry.
     pub fn at(fault: Fault, position: impl Into<u64>, message: impl Into<String>) -> Self {
         Self { fault, position: Some(position.into()), message: message.into() }
@@ -128,7 +128,7 @@ impl Finding {
     }
 }
 
-impl From<ExportError> for Finding {
+impl From<ExportError> for LogFinding {
     fn from(error: ExportError) -> Self {
         let fault = match error {
             ExportError::Truncated { .. } => Fault::Truncated,
@@ -139,13 +139,13 @@ impl From<ExportError> for Finding {
     }
 }
 
-impl From<Refusal> for Finding {
+impl From<Refusal> for LogFinding {
     fn from(refusal: Refusal) -> Self {
         Self::from_fault(Fault::Violation, refusal.to_string())
     }
 }
 
-impl From<ChainError> for Finding {
+impl From<ChainError> for LogFinding {
     fn from(error: ChainError) -> Self {
         let (fault, position) = match &error {
             ChainError::Malformed { position, .. } => (Fault::Malformed, position),
@@ -164,7 +164,7 @@ impl From<ChainError> for Finding {
     }
 }
 
-impl From<UnreadableEntry> for Finding {
+impl From<UnreadableEntry> for LogFinding {
     fn from(error: UnreadableEntry) -> Self {
         let fault = match &error.reason {
             Unreadable::Event(DecodeError::Unknown { .. }) | Unreadable::ProtocolVersion(_) => {

@@ -28,7 +28,7 @@
 //! - [`LogSource`]: reads a log from a database or an export
 //! - [`verify_all`]: verifies all of it
 //! - [`Verifier`]: checks one entry after another
-//! - [`Finding`]: what is wrong with a log
+//! - [`LogFinding`]: what is wrong with a log
 //! - [`walk()`]: shows each valid entry with the state after it
 //! - [`reserves()`]: checks a proof of reserves
 
@@ -56,7 +56,7 @@ pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]
 pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, QuoteError, enclaves};
 pub use export::{ExportOptions, export_directory, export_file};
-pub use finding::{Fault, Finding};
+pub use finding::{Fault, LogFinding};
 pub use name::{Origin, OriginError, Witnessed};
 pub use prepared::Raw;
 pub use reserves::{

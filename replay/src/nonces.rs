@@ -1,6 +1,6 @@
 //! Finds signing nonces that a key used twice. Anyone with both signatures can compute the key.
 
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use std::collections::HashMap;
 use strongroom_domain::{KeyId, Network};
 
@@ -22,7 +22,7 @@ impl Nonces {
         network: Network,
         signatures: &[[u8; 64]],
         position: u64,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         for signature in signatures {
             // Two nonces don't share 128 bits by chance, so the rest needs no memory.
             let halves =
@@ -36,7 +36,7 @@ impl Nonces {
                         "entry {position}: key {key} on {network} uses the nonce of entry {earlier} \
                          again: anyone with both signatures can compute the key"
                     );
-                    return Err(Finding::at(Fault::NonceReused, position, message));
+                    return Err(LogFinding::at(Fault::NonceReused, position, message));
                 }
                 None => {
                     self.0.insert((key, *nonce), (*rest, position));

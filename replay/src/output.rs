@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::json;
 use std::io::{self, Write as _};
 use strongroom_domain::{Asset, Tokens};
-use strongroom_replay::{Fault, Finding, Totals};
+use strongroom_replay::{Fault, LogFinding, Totals};
 
 pub(crate) struct CommandOutput {
     /// Print one JSON object instead of text.
@@ -44,7 +44,7 @@ impl CommandOutput {
         print_line(&object.to_string());
     }
 
-    pub(crate) fn finding(&self, finding: &Finding) {
+    pub(crate) fn finding(&self, finding: &LogFinding) {
         let verdict = finding.fault.name();
         let result =
             json!({ "verdict": verdict, "position": finding.position, "message": finding.message });

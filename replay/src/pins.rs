@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{Digest, Head};
 use strongroom_replay::{
-    CheckedEntry, Expected, Fault, Finding, LogSource, OriginError, Verifier, Witnessed,
+    CheckedEntry, Expected, Fault, LogFinding, LogSource, OriginError, Verifier, Witnessed,
     read_checkpoint, read_policy, walk,
 };
 
@@ -20,12 +20,12 @@ pub(crate) struct LogArguments {
 }
 
 impl LogArguments {
-    pub(crate) fn open(&self) -> Result<LogSource, Finding> {
+    pub(crate) fn open(&self) -> Result<LogSource, LogFinding> {
         open(&self.source, self.password_file.clone())
     }
 }
 
-pub(crate) fn open(place: &str, password_file: Option<PathBuf>) -> Result<LogSource, Finding> {
+pub(crate) fn open(place: &str, password_file: Option<PathBuf>) -> Result<LogSource, LogFinding> {
     LogSource::open(place, password_file).map(LogSource::with_progress)
 }
 
@@ -43,16 +43,16 @@ impl PinnedLog {
     pub(crate) fn walk(
         &self,
         until: impl FnMut(&RecordedEntry) -> bool,
-        each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
-    ) -> Result<Verifier, Finding> {
+        each: impl FnMut(CheckedEntry<'_>) -> Result<(), LogFinding>,
+    ) -> Result<Verifier, LogFinding> {
         walk(self.place.open()?, self.pins.expected()?, until, each)
     }
 
     /// Verifies the whole log, and calls `each` for every valid entry.
     pub(crate) fn walk_all(
         &self,
-        each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
-    ) -> Result<Verifier, Finding> {
+        each: impl FnMut(CheckedEntry<'_>) -> Result<(), LogFinding>,
+    ) -> Result<Verifier, LogFinding> {
         self.walk(|_| false, each)
     }
 }
@@ -81,12 +81,12 @@ impl Pins {
         self.expect_head.is_some() || self.checkpoint.is_some()
     }
 
-    pub(crate) fn expected(&self) -> Result<Expected, Finding> {
+    pub(crate) fn expected(&self) -> Result<Expected, LogFinding> {
         let seen = match (&self.checkpoint, &self.policy) {
             (Some(checkpoint), Some(policy)) => {
                 let witnessed = read_checkpoint(checkpoint, &read_policy(policy)?)?;
                 let origin = witnessed.origin().parse().map_err(|error: OriginError| {
-                    Finding::in_file(Fault::BadCheckpoint, checkpoint, error)
+                    LogFinding::in_file(Fault::BadCheckpoint, checkpoint, error)
                 })?;
                 Some(Witnessed { origin, tree: witnessed.head() })
             }

@@ -7,7 +7,7 @@
 
 use crate::{
     chain_verifier::Expected,
-    finding::{Fault, Finding},
+    finding::{Fault, LogFinding},
     source::LogSource,
     verifier::walk,
     witnessed::{Proven, read_text},
@@ -146,13 +146,13 @@ pub struct AuditorData {
 /// What there is of an asset at an address, in its smallest unit.
 pub type Balances = BTreeMap<(Address, Asset), Amount>;
 
-fn bad(reason: impl Into<String>) -> Finding {
-    Finding::from_fault(Fault::BadReserves, reason)
+fn bad(reason: impl Into<String>) -> LogFinding {
+    LogFinding::from_fault(Fault::BadReserves, reason)
 }
 
 /// Verifies that wallets hold what clients are owed, if the institution hides its totals. `directory` has the files that it
 /// published.
-pub fn read_hidden(directory: &Path, receipt: Option<&Proven>) -> Result<Commitments, Finding> {
+pub fn read_hidden(directory: &Path, receipt: Option<&Proven>) -> Result<Commitments, LogFinding> {
     let path = directory.join("commitments.json");
     let commitments = serde_json::from_str(&read_text(&path, MAX_HIDDEN_FILE_BYTES)?);
     let commitments: Commitments =
@@ -174,7 +174,7 @@ fn check_receipt(
     kind: &str,
     field: &str,
     hash: Digest,
-) -> Result<(), Finding> {
+) -> Result<(), LogFinding> {
     let fields = receipt.fields(kind).cloned().unwrap_or_default();
     let says = |field: &str| fields.get(field).cloned().unwrap_or_default();
     if says("epoch") == epoch && says(field) == hash.to_string() {
@@ -188,7 +188,7 @@ pub fn read_client_file(
     path: &Path,
     receipt: Option<&Proven>,
     hidden: Option<&Commitments>,
-) -> Result<ClientProof, Finding> {
+) -> Result<ClientProof, LogFinding> {
     let text = read_text(path, MAX_CLIENT_FILE_BYTES)?;
     let unreadable = |error: serde_json::Error| {
         bad(format!("{}: this is not a client's file: {error}", path.display()))
@@ -232,7 +232,7 @@ pub fn read_client_file(
     })
 }
 
-fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, Finding> {
+fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, LogFinding> {
     let totals = receipt.fields("reserves.sealed").and_then(|sealed| sealed.get("totals"));
     let totals = totals.cloned().unwrap_or_default();
     let totals: BTreeMap<Asset, Total> =
@@ -247,7 +247,7 @@ pub fn reserves(
     expected: Expected,
     number: u32,
     auditor_data: &AuditorData,
-) -> Result<EpochProof, Finding> {
+) -> Result<EpochProof, LogFinding> {
     let mut owed = EpochClaims::default();
     let mut sealed = None;
     let mut hidden = None;
@@ -277,8 +277,8 @@ pub fn reserves(
     let state = verifier.state();
     let (Some((position, sealed)), Ok(open)) = (sealed, state.reserves.current(number)) else {
         return Err(match state.reserves.current(number) {
-            Ok(_) => Finding::truncated(state.head, format!("the seal of epoch {number}")),
-            Err(_) => Finding::from_fault(
+            Ok(_) => LogFinding::truncated(state.head, format!("the seal of epoch {number}")),
+            Err(_) => LogFinding::from_fault(
                 Fault::NotThere,
                 format!("the log doesn't seal an epoch {number}"),
             ),
@@ -320,7 +320,7 @@ fn check_claims(
     facts: &EpochFacts,
     claims: &Claims,
     secret: &[u8; 32],
-) -> Result<(), Finding> {
+) -> Result<(), LogFinding> {
     claims.build(facts, secret, |asset, tree| {
         if open.assets().contains(&tree.root()) {
             return Ok(());
@@ -332,7 +332,7 @@ fn check_claims(
 }
 
 /// Seals the epoch again by the rules, and compares the result with the log.
-fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Finding> {
+fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), LogFinding> {
     let epoch = sealed.epoch;
     let unproven = open.unproven();
     // Hiding the totals would add another event, and not change this one.
@@ -349,7 +349,7 @@ fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Findin
 }
 
 /// Compares the balances in the log, from the server's node, with those of the auditor's node.
-fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<(), Finding> {
+fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<(), LogFinding> {
     let mut unmatched = balances.clone();
     for (wallet, reserve) in &open.wallets {
         let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
@@ -469,7 +469,7 @@ fn reconciling_items(
 }
 
 /// Reads balances. Each line has an address, an asset and an amount in its smallest unit.
-pub fn read_balances(path: &Path) -> Result<Balances, Finding> {
+pub fn read_balances(path: &Path) -> Result<Balances, LogFinding> {
     let text = read_text(path, MAX_BALANCES_BYTES)?;
     let mut balances = BTreeMap::new();
     for (number, line) in (1_u64..).zip(text.lines()) {
@@ -489,13 +489,13 @@ fn parse_balance(line: &str) -> Option<((Address, Asset), Amount)> {
     Some(((address.parse().ok()?, asset.parse().ok()?), amount.parse().ok()?))
 }
 
-impl From<TreeError> for Finding {
+impl From<TreeError> for LogFinding {
     fn from(error: TreeError) -> Self {
         bad(error.to_string())
     }
 }
 
-impl From<HideError> for Finding {
+impl From<HideError> for LogFinding {
     fn from(error: HideError) -> Self {
         bad(error.to_string())
     }

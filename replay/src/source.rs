@@ -2,7 +2,7 @@
 
 use crate::{
     export::{Manifest, Segments},
-    finding::Finding,
+    finding::LogFinding,
     prepared::Raw,
 };
 use indicatif::{ProgressBar, ProgressStyle};
@@ -53,15 +53,15 @@ impl LogSource {
     /// Opens `place`: `-` for standard input, a directory with a manifest, an export, the server's
     /// SQLite file, or the URL of a database (see [`LogLocation`]). The URL can't contain the
     /// password.
-    pub fn open(place: &str, password_file: Option<PathBuf>) -> Result<Self, Finding> {
+    pub fn open(place: &str, password_file: Option<PathBuf>) -> Result<Self, LogFinding> {
         if place == "-" {
             return Ok(Self::reader(Box::new(BufReader::with_capacity(BUFFER_BYTES, io::stdin()))));
         }
         if place.contains("://") || place.starts_with("sqlite:") {
-            return Self::store(&place.parse().map_err(Finding::unreadable)?, password_file);
+            return Self::store(&place.parse().map_err(LogFinding::unreadable)?, password_file);
         }
         let path = Path::new(place);
-        let io = |error| Finding::io(path, error);
+        let io = |error| LogFinding::io(path, error);
         if path.is_dir() {
             return Ok(Self::new(SourceKind::Segments(Box::new(Segments::open(path)?))));
         }
@@ -85,12 +85,12 @@ impl LogSource {
         Self { kind, progress: ProgressBar::hidden() }
     }
 
-    fn store(place: &LogLocation, password_file: Option<PathBuf>) -> Result<Self, Finding> {
+    fn store(place: &LogLocation, password_file: Option<PathBuf>) -> Result<Self, LogFinding> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(Finding::unreadable)?;
+        let runtime = runtime.map_err(LogFinding::unreadable)?;
         let options = StoreOptions { password_file, ..StoreOptions::default() };
-        let mut log = runtime.block_on(place.audit(&options)).map_err(Finding::unreadable)?;
-        let head_at_start = runtime.block_on(log.head()).map_err(Finding::unreadable)?;
+        let mut log = runtime.block_on(place.audit(&options)).map_err(LogFinding::unreadable)?;
+        let head_at_start = runtime.block_on(log.head()).map_err(LogFinding::unreadable)?;
         let stored =
             StoredLog { runtime, log, head_at_start, page: VecDeque::new(), last_position: 0 };
         Ok(Self::new(SourceKind::Log(Box::new(stored))))
@@ -116,7 +116,7 @@ impl LogSource {
 
     /// Returns the next entry with its payload, and the position under which it is stored. `None`
     /// at the end.
-    pub fn read(&mut self) -> Result<Option<Raw>, Finding> {
+    pub fn read(&mut self) -> Result<Option<Raw>, LogFinding> {
         self.progress.inc(1);
         let mut pair = RawEntry::default();
         let has_entry = match &mut self.kind {
@@ -128,9 +128,9 @@ impl LogSource {
     }
 
     /// The heads that a database claims: when it was opened, and now. `None` for an export.
-    pub(crate) fn claimed_heads(&mut self) -> Result<Option<(Head, Head)>, Finding> {
+    pub(crate) fn claimed_heads(&mut self) -> Result<Option<(Head, Head)>, LogFinding> {
         let SourceKind::Log(stored) = &mut self.kind else { return Ok(None) };
-        let now = stored.runtime.block_on(stored.log.head()).map_err(Finding::unreadable)?;
+        let now = stored.runtime.block_on(stored.log.head()).map_err(LogFinding::unreadable)?;
         Ok(Some((stored.head_at_start, now)))
     }
 
@@ -141,10 +141,10 @@ impl LogSource {
 }
 
 impl StoredLog {
-    fn next(&mut self) -> Result<Option<Raw>, Finding> {
+    fn next(&mut self) -> Result<Option<Raw>, LogFinding> {
         if self.page.is_empty() {
             let page = self.runtime.block_on(self.log.raw_after(self.last_position, PAGE_ENTRIES));
-            self.page = page.map_err(Finding::unreadable)?.into();
+            self.page = page.map_err(LogFinding::unreadable)?.into();
         }
         let Some(RawRow { stored_position, entry, payload }) = self.page.pop_front() else {
             return Ok(None);

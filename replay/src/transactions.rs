@@ -1,7 +1,7 @@
 //! Checks that go beyond what makes an entry valid (`chains::accept`). Signers follow a log with an invalid proof,
 //! backup or unsigned transaction, and refuse only to act on it. An auditor must still learn of it.
 
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use std::fmt::Display;
 use strongroom_chains::{
     KeyAddressError, TransferContext, WalletContext,
@@ -40,7 +40,7 @@ enum EventError {
 }
 
 /// Checks an event. `after` is the state that already contains it, but no event after it.
-pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<(), Finding> {
+pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<(), LogFinding> {
     let checked = match (recorded_event.stream, recorded_event.event) {
         (Stream::Key(id), Event::Key(KeyEvent::Proven(proven))) => {
             check_proven(after, id, proven).map_err(EventError::from)
@@ -65,8 +65,8 @@ pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<
     checked.map_err(|wrong| violation(recorded_event.head.position, wrong))
 }
 
-fn violation(position: Position, reason: impl Display) -> Finding {
-    Finding::at(Fault::Violation, position, format!("entry {position} is wrong: {reason}"))
+fn violation(position: Position, reason: impl Display) -> LogFinding {
+    LogFinding::at(Fault::Violation, position, format!("entry {position} is wrong: {reason}"))
 }
 
 pub(crate) struct EventSignatures {

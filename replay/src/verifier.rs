@@ -5,7 +5,7 @@ use crate::{
     books::{Books, Totals},
     chain_verifier::{ChainVerifier, Checker, Expected, LogSummary, Stop},
     feed::Feed,
-    finding::{Fault, Finding},
+    finding::{Fault, LogFinding},
     nonces::Nonces,
     prepared::{Depth, Prepared, Raw},
     source::LogSource,
@@ -74,7 +74,7 @@ impl Verifier {
         self.audited.state()
     }
 
-    pub fn governance(&self) -> Result<&ActiveGovernance, Finding> {
+    pub fn governance(&self) -> Result<&ActiveGovernance, LogFinding> {
         Ok(self.state().governance.in_force()?)
     }
 
@@ -83,7 +83,7 @@ impl Verifier {
     }
 
     /// Checks the next entry. Must not be called again after an error.
-    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), Finding> {
+    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), LogFinding> {
         let pair = RawEntry { entry: entry.to_vec(), payload: payload.to_vec() };
         let prepared = Prepared::from_raw(Raw { stored_position: None, pair }, Depth::Rules);
         self.check(&prepared).map_err(|stop| match stop {
@@ -92,12 +92,12 @@ impl Verifier {
         })
     }
 
-    fn check_rules(&mut self, prepared: &Prepared) -> Result<(), Finding> {
+    fn check_rules(&mut self, prepared: &Prepared) -> Result<(), LogFinding> {
         let recorded = match &prepared.recorded {
             Some(Ok(recorded)) => recorded,
             Some(Err(error)) => return Err(error.clone().into()),
             None => {
-                return Err(Finding::from_fault(Fault::Unreadable, "the entry was not decoded"));
+                return Err(LogFinding::from_fault(Fault::Unreadable, "the entry was not decoded"));
             }
         };
         let mut checked = Ok(());
@@ -112,7 +112,7 @@ impl Verifier {
             });
         // Nothing was checked if a rule forbids the entry, so this is the first fault.
         checked?;
-        extended.map_err(|violation| Finding::from_violation(&violation, self.state()))?;
+        extended.map_err(|violation| LogFinding::from_violation(&violation, self.state()))?;
         self.books.check_clearing(self.audited.state(), recorded.head.position.get())?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
@@ -122,7 +122,7 @@ impl Verifier {
     }
 
     /// Checks the end of the log.
-    pub fn finish(&self) -> Result<Verdict, Finding> {
+    pub fn finish(&self) -> Result<Verdict, LogFinding> {
         let whole = self.chain.finish()?;
         self.books.check(self.state(), whole.entries)?;
         let state_digest = self.state_digest()?;
@@ -133,9 +133,9 @@ impl Verifier {
     }
 
     /// Two parties can compare this digest to find out whether their states are equal.
-    pub fn state_digest(&self) -> Result<Digest, Finding> {
+    pub fn state_digest(&self) -> Result<Digest, LogFinding> {
         let digest = self.state().digest();
-        digest.map_err(|error| Finding::unreadable(format!("the state has no digest: {error}")))
+        digest.map_err(|error| LogFinding::unreadable(format!("the state has no digest: {error}")))
     }
 }
 
@@ -181,20 +181,20 @@ impl CheckedEntry<'_> {
 }
 
 /// Verifies the rest of a log on this thread, and reads nothing ahead.
-pub fn verify(source: &mut LogSource, verifier: &mut Verifier) -> Result<Verdict, Finding> {
+pub fn verify(source: &mut LogSource, verifier: &mut Verifier) -> Result<Verdict, LogFinding> {
     check_rest(&mut Feed::Direct(source), verifier)?;
     verifier.finish()
 }
 
 /// Verifies a whole source. Other threads read and hash.
-pub fn verify_all(source: LogSource, expected: Expected) -> Result<Verdict, Finding> {
+pub fn verify_all(source: LogSource, expected: Expected) -> Result<Verdict, LogFinding> {
     let mut verifier = Verifier::new(expected);
     check_rest(&mut Feed::threads(source, Depth::Rules), &mut verifier)?;
     verifier.finish()
 }
 
 /// Verifies only chain and tree.
-pub fn chain(source: LogSource, expected: Expected) -> Result<LogSummary, Finding> {
+pub fn chain(source: LogSource, expected: Expected) -> Result<LogSummary, LogFinding> {
     let mut chain = ChainVerifier::new(expected);
     check_rest(&mut Feed::threads(source, Depth::Chain), &mut chain)?;
     chain.finish()
@@ -207,8 +207,8 @@ pub fn walk(
     source: LogSource,
     expected: Expected,
     mut until: impl FnMut(&RecordedEntry) -> bool,
-    mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
-) -> Result<Verifier, Finding> {
+    mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), LogFinding>,
+) -> Result<Verifier, LogFinding> {
     let mut verifier = Verifier::new(expected);
     let mut feed = Feed::threads(source, Depth::Rules);
     while let Some(prepared) = take_next(&mut feed, &verifier)? {

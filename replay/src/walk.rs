@@ -4,13 +4,16 @@
 use crate::{
     chain_verifier::{Checker, Stop},
     feed::Feed,
-    finding::{Fault, Finding},
+    finding::{Fault, LogFinding},
     prepared::Prepared,
 };
 use strongroom_eventlog::{ChainError, Digest, Head};
 
 /// Checks all remaining entries, and the log's length.
-pub(crate) fn check_rest(feed: &mut Feed<'_>, checker: &mut impl Checker) -> Result<(), Finding> {
+pub(crate) fn check_rest(
+    feed: &mut Feed<'_>,
+    checker: &mut impl Checker,
+) -> Result<(), LogFinding> {
     while let Some(prepared) = take_next(feed, checker)? {
         check_entry(feed, checker, &prepared)?;
         feed.recycle(prepared);
@@ -22,7 +25,7 @@ pub(crate) fn check_rest(feed: &mut Feed<'_>, checker: &mut impl Checker) -> Res
 pub(crate) fn take_next(
     feed: &mut Feed<'_>,
     checker: &impl Checker,
-) -> Result<Option<Prepared>, Finding> {
+) -> Result<Option<Prepared>, LogFinding> {
     feed.next().map_err(|error| error.after(checker.chain().head().position.get()))
 }
 
@@ -31,7 +34,7 @@ pub(crate) fn check_entry(
     feed: &mut Feed<'_>,
     checker: &mut impl Checker,
     prepared: &Prepared,
-) -> Result<(), Finding> {
+) -> Result<(), LogFinding> {
     match checker.check(prepared) {
         Ok(()) => {}
         // An entry that is malformed, forbidden or too new may also have been changed.
@@ -49,7 +52,7 @@ pub(crate) fn check_entry(
     match prepared.raw.stored_position {
         Some(stored_position) if u64::try_from(stored_position) != Ok(position) => {
             let message = format!("entry {position} is stored under position {stored_position}");
-            Err(Finding::at(Fault::OutOfOrder, position, message))
+            Err(LogFinding::at(Fault::OutOfOrder, position, message))
         }
         Some(_) | None => Ok(()),
     }
@@ -57,7 +60,7 @@ pub(crate) fn check_entry(
 
 /// If the log's hashes say that another entry was here, reports the entry as changed. Then its
 /// other faults don't matter.
-fn altered(feed: &mut Feed<'_>, prepared: &Prepared, finding: Finding) -> Finding {
+fn altered(feed: &mut Feed<'_>, prepared: &Prepared, finding: LogFinding) -> LogFinding {
     let Some(position) = finding.position else { return finding };
     let may_be_altered = matches!(
         finding.fault,
@@ -77,7 +80,7 @@ fn altered(feed: &mut Feed<'_>, prepared: &Prepared, finding: Finding) -> Findin
                 "entry {position} has leaf {leaf}, but the log says that it had {claimed_leaf}: it was \
                  changed ({reason})"
             );
-            Finding::at(Fault::Altered, position, message)
+            LogFinding::at(Fault::Altered, position, message)
         }
         Some(_) | None => finding,
     }
@@ -101,7 +104,7 @@ fn remaining(feed: &mut Feed<'_>) -> impl Iterator<Item = Prepared> {
 
 /// Checks that the log's length and manifest are right. A server may be writing, so the last entry
 /// must be between the head at the beginning and the one now.
-pub(crate) fn check_length(feed: &mut Feed<'_>, checker: &impl Checker) -> Result<(), Finding> {
+pub(crate) fn check_length(feed: &mut Feed<'_>, checker: &impl Checker) -> Result<(), LogFinding> {
     let chain = checker.chain();
     let head = chain.head();
     let source = feed.source()?;
@@ -114,9 +117,9 @@ pub(crate) fn check_length(feed: &mut Feed<'_>, checker: &impl Checker) -> Resul
     }
 }
 
-fn check_claimed_heads(head: Head, at_start: Head, current: Head) -> Result<(), Finding> {
+fn check_claimed_heads(head: Head, at_start: Head, current: Head) -> Result<(), LogFinding> {
     if head.position < at_start.position {
-        return Err(Finding::truncated(
+        return Err(LogFinding::truncated(
             head,
             format!("entry {} according to its head", at_start.position),
         ));
@@ -126,14 +129,14 @@ fn check_claimed_heads(head: Head, at_start: Head, current: Head) -> Result<(), 
             "entry {} is after the head, which is entry {}",
             head.position, current.position
         );
-        return Err(Finding::at(Fault::Repeated, head.position.get(), message));
+        return Err(LogFinding::at(Fault::Repeated, head.position.get(), message));
     }
     if head.position == at_start.position && head.leaf != at_start.leaf {
         let message = format!(
             "entry {} has leaf {}, but according to the head it is {}",
             head.position, head.leaf, at_start.leaf
         );
-        return Err(Finding::at(Fault::Altered, head.position.get(), message));
+        return Err(LogFinding::at(Fault::Altered, head.position.get(), message));
     }
     Ok(())
 }

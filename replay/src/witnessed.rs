@@ -1,6 +1,6 @@
 //! Reads checkpoints, policies and receipts from files, and verifies their signatures.
 
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use crate::stored_event::StoredEvent;
 use serde::Serialize;
 use serde_json::Value;
@@ -18,36 +18,36 @@ const MAX_RECEIPTS_BYTES: usize = 64 * RECEIPT_LIMIT;
 const MAX_POLICY_BYTES: usize = 256 * 1024;
 
 /// Reads a file of at most `limit` bytes.
-pub(crate) fn read_text(path: &Path, limit: usize) -> Result<String, Finding> {
-    let file = File::open(path).map_err(|error| Finding::io(path, error))?;
+pub(crate) fn read_text(path: &Path, limit: usize) -> Result<String, LogFinding> {
+    let file = File::open(path).map_err(|error| LogFinding::io(path, error))?;
     let bound = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     let mut text = String::new();
-    file.take(bound).read_to_string(&mut text).map_err(|error| Finding::io(path, error))?;
+    file.take(bound).read_to_string(&mut text).map_err(|error| LogFinding::io(path, error))?;
     if text.len() > limit {
-        return Err(Finding::io(path, format!("it has more than {limit} bytes")));
+        return Err(LogFinding::io(path, format!("it has more than {limit} bytes")));
     }
     Ok(text)
 }
 
 /// Reads a C2SP tlog-policy.
-pub fn read_policy(path: &Path) -> Result<WitnessPolicy, Finding> {
+pub fn read_policy(path: &Path) -> Result<WitnessPolicy, LogFinding> {
     let text = read_text(path, MAX_POLICY_BYTES)?;
     let policy = text.parse();
-    policy.map_err(|error: PolicyTextError| Finding::in_file(Fault::BadCheckpoint, path, error))
+    policy.map_err(|error: PolicyTextError| LogFinding::in_file(Fault::BadCheckpoint, path, error))
 }
 
 /// Reads a checkpoint, and checks its signatures with a policy.
 pub fn read_checkpoint(
     path: &Path,
     policy: &WitnessPolicy,
-) -> Result<WitnessedCheckpoint, Finding> {
+) -> Result<WitnessedCheckpoint, LogFinding> {
     let text = read_text(path, NOTE_LIMIT)?;
     let note: Note = text
         .parse()
-        .map_err(|error: NoteError| Finding::in_file(Fault::BadCheckpoint, path, error))?;
+        .map_err(|error: NoteError| LogFinding::in_file(Fault::BadCheckpoint, path, error))?;
     policy
         .witnessed_checkpoint(&note)
-        .map_err(|error| Finding::in_file(Fault::BadCheckpoint, path, error))
+        .map_err(|error| LogFinding::in_file(Fault::BadCheckpoint, path, error))
 }
 
 /// What a receipt proves.
@@ -84,19 +84,19 @@ pub struct ReceiptCosigner {
 }
 
 /// Reads a file with one receipt after the other, such as all about a transfer.
-pub fn read_receipts(path: &Path, policy: &WitnessPolicy) -> Result<Vec<Proven>, Finding> {
+pub fn read_receipts(path: &Path, policy: &WitnessPolicy) -> Result<Vec<Proven>, LogFinding> {
     let receipts = Receipt::read_all(&read_text(path, MAX_RECEIPTS_BYTES)?);
-    let receipts = receipts.map_err(|error| Finding::in_file(Fault::BadReceipt, path, error))?;
+    let receipts = receipts.map_err(|error| LogFinding::in_file(Fault::BadReceipt, path, error))?;
     let checked = receipts.iter().map(|receipt| receipt.verify(policy).map(|valid| proven(&valid)));
     let checked: Result<_, _> = checked.collect();
-    checked.map_err(|error| Finding::in_file(Fault::BadReceipt, path, error))
+    checked.map_err(|error| LogFinding::in_file(Fault::BadReceipt, path, error))
 }
 
 /// Reads a file with exactly one receipt.
-pub fn read_receipt(path: &Path, policy: &WitnessPolicy) -> Result<Proven, Finding> {
+pub fn read_receipt(path: &Path, policy: &WitnessPolicy) -> Result<Proven, LogFinding> {
     let receipts = <[Proven; 1]>::try_from(read_receipts(path, policy)?);
-    let [receipt] =
-        receipts.map_err(|_| Finding::in_file(Fault::BadReceipt, path, "expected one receipt"))?;
+    let [receipt] = receipts
+        .map_err(|_| LogFinding::in_file(Fault::BadReceipt, path, "expected one receipt"))?;
     Ok(receipt)
 }
 

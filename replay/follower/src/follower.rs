@@ -15,7 +15,7 @@ use strongroom_eventlog::{
     EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::RawEntry,
     leaf_hash,
 };
-use strongroom_replay::{Expected, Fault, Finding, LogSource, Verifier};
+use strongroom_replay::{Expected, Fault, LogFinding, LogSource, Verifier};
 use tokio::runtime::Runtime;
 
 /// The copy stores so many entries at once.
@@ -28,36 +28,36 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// A place for the copy, such as a database. Its functions may block.
 pub trait CopyStorage {
     /// Returns some of the entries after a position, in their order. Empty at the end.
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding>;
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, LogFinding>;
     /// Takes an entry that was verified. [`Self::store`] makes it durable.
-    fn add(&mut self, entry: Verified) -> Result<(), Finding>;
+    fn add(&mut self, entry: Verified) -> Result<(), LogFinding>;
     /// How many entries aren't stored yet.
     fn unstored(&self) -> usize;
     /// Stores all entries that were added.
-    fn store(&mut self) -> Result<(), Finding>;
+    fn store(&mut self) -> Result<(), LogFinding>;
     /// Drops the entries that were added: they came from the copy itself, so they are stored already.
     fn discard_unstored(&mut self);
     /// The root of the tree over the first `size` entries, if they are stored.
-    fn root(&mut self, size: u64) -> Result<Option<Digest>, Finding>;
+    fn root(&mut self, size: u64) -> Result<Option<Digest>, LogFinding>;
     /// Stores a witnessed checkpoint, even if it contradicts the log: with two logs under its signature, an institution
     /// is convicted. By default, this function and the next ones store nothing.
     fn witnessed(
         &mut self,
         _checkpoint: &WitnessedCheckpoint,
         _policy: &WitnessPolicy,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         Ok(())
     }
     /// Notes that the server has just shown the same log, and no entry after it.
-    fn confirmed(&mut self) -> Result<(), Finding> {
+    fn confirmed(&mut self) -> Result<(), LogFinding> {
         Ok(())
     }
     /// Notes that an export was read and has no error.
-    fn clear_trouble(&mut self) -> Result<(), Finding> {
+    fn clear_trouble(&mut self) -> Result<(), LogFinding> {
         Ok(())
     }
     /// Notes the reason why nothing new can be read.
-    fn record_trouble(&mut self, _reason: &str) -> Result<(), Finding> {
+    fn record_trouble(&mut self, _reason: &str) -> Result<(), LogFinding> {
         Ok(())
     }
 }
@@ -100,7 +100,7 @@ enum Trouble {
     /// The server can't respond now. It is asked again.
     Unavailable(String),
     /// The log is wrong, or the copy can't be written. A human must look at it.
-    Wrong(Finding),
+    Wrong(LogFinding),
 }
 
 impl From<crate::AskError> for Trouble {
@@ -109,30 +109,30 @@ impl From<crate::AskError> for Trouble {
     }
 }
 
-impl From<Finding> for Trouble {
-    fn from(finding: Finding) -> Self {
+impl From<LogFinding> for Trouble {
+    fn from(finding: LogFinding) -> Self {
         Self::Wrong(finding)
     }
 }
 
-fn rewound(size: u64) -> Finding {
+fn rewound(size: u64) -> LogFinding {
     let message = format!(
         "the log was rewound: it has no entry {size} any more, which the institution showed earlier"
     );
-    Finding::at(Fault::Truncated, size, message)
+    LogFinding::at(Fault::Truncated, size, message)
 }
 
-fn forked(size: u64, earlier: Digest, now: Digest) -> Finding {
+fn forked(size: u64, earlier: Digest, now: Digest) -> LogFinding {
     let message = format!(
         "the log was forked: up to entry {size} the institution showed {earlier} earlier, and shows \
          {now} now"
     );
-    Finding::at(Fault::Forked, size, message)
+    LogFinding::at(Fault::Forked, size, message)
 }
 
 impl<K: CopyStorage> Follower<K> {
     /// Verifies the whole copy. The hash of its first entry must be `genesis`.
-    pub fn open(copy: K, genesis: Digest) -> Result<Self, Finding> {
+    pub fn open(copy: K, genesis: Digest) -> Result<Self, LogFinding> {
         let expected = Expected { genesis: Some(genesis), ..Expected::default() };
         let log = VerifiedLog(Arc::new(RwLock::new(Verifier::new(expected))));
         let mut this = Self { log, copy };
@@ -144,7 +144,7 @@ impl<K: CopyStorage> Follower<K> {
             for pair in stored_entries {
                 this.add(pair).map_err(|finding| {
                     let message = format!("in the copy: {finding}");
-                    Finding { message, ..finding }
+                    LogFinding { message, ..finding }
                 })?;
             }
             this.copy.discard_unstored();
@@ -165,9 +165,9 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Verifies the next entry.
-    fn add(&mut self, RawEntry { entry, payload }: RawEntry) -> Result<(), Finding> {
+    fn add(&mut self, RawEntry { entry, payload }: RawEntry) -> Result<(), LogFinding> {
         let malformed =
-            |error: &dyn ToString| Finding::from_fault(Fault::Malformed, error.to_string());
+            |error: &dyn ToString| LogFinding::from_fault(Fault::Malformed, error.to_string());
         let head = self.head();
         let leaf = leaf_hash(&entry);
         let parsed = EntryRef::parse(&entry).map_err(|error| malformed(&error))?;
@@ -189,12 +189,12 @@ impl<K: CopyStorage> Follower<K> {
         self.copy.add(Verified { recorded, actor, entry, payload, tree })
     }
 
-    fn store(&mut self) -> Result<(), Finding> {
+    fn store(&mut self) -> Result<(), LogFinding> {
         if self.copy.unstored() == 0 { Ok(()) } else { self.copy.store() }
     }
 
     /// Checks that the institution still shows the newest verified entry. Its hash covers all entries before it.
-    fn check_same(&self, shown: &RawEntry) -> Result<(), Finding> {
+    fn check_same(&self, shown: &RawEntry) -> Result<(), LogFinding> {
         let newest = self.head();
         let now = leaf_hash(&shown.entry);
         if now == newest.leaf {
@@ -204,10 +204,10 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Compares a checkpoint that witnesses have signed with the verified log.
-    fn check_checkpoint(&mut self, text: &str) -> Result<(), Finding> {
+    fn check_checkpoint(&mut self, text: &str) -> Result<(), LogFinding> {
         let bad = |error: &dyn ToString| {
             let message = format!("the checkpoint doesn't count: {}", error.to_string());
-            Finding::from_fault(Fault::BadCheckpoint, message)
+            LogFinding::from_fault(Fault::BadCheckpoint, message)
         };
         let note: Note = text.parse().map_err(|error: NoteError| bad(&error))?;
         let policy = self
@@ -222,7 +222,7 @@ impl<K: CopyStorage> Follower<K> {
                 "witnesses have seen {} entries, and the institution shows only {size}",
                 seen.size
             );
-            return Err(Finding::at(Fault::Truncated, size, message));
+            return Err(LogFinding::at(Fault::Truncated, size, message));
         }
         self.copy.witnessed(&checkpoint, &policy)?;
         match self.copy.root(seen.size)? {
@@ -233,7 +233,11 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Adds what an export has after the newest entry. Returns how many entries are new.
-    pub fn read(&mut self, export: LogSource, checkpoint: Option<&Path>) -> Result<u64, Finding> {
+    pub fn read(
+        &mut self,
+        export: LogSource,
+        checkpoint: Option<&Path>,
+    ) -> Result<u64, LogFinding> {
         let size_before = self.size();
         if let Err(finding) = self.read_all(export, checkpoint) {
             // The finding matters more than whether it can be stored.
@@ -248,7 +252,7 @@ impl<K: CopyStorage> Follower<K> {
         &mut self,
         mut export: LogSource,
         checkpoint: Option<&Path>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         let size_before = self.size();
         let mut position = 0_u64;
         while let Some(raw) = export.read()? {
@@ -268,17 +272,17 @@ impl<K: CopyStorage> Follower<K> {
         self.store()?;
         let Some(path) = checkpoint else { return Ok(()) };
         let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| Finding::io(path, error))?;
+        let text = text.map_err(|error| LogFinding::io(path, error))?;
         self.check_checkpoint(&text)
     }
 
     /// Follows a server until the log is wrong. Gives `note` the reason whenever the server can't respond. Blocks, so
     /// it needs a thread without a runtime.
-    pub fn follow(&mut self, server: &Client, mut note: impl FnMut(&str)) -> Finding {
+    pub fn follow(&mut self, server: &Client, mut note: impl FnMut(&str)) -> LogFinding {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = match runtime {
             Ok(runtime) => runtime,
-            Err(error) => return Finding::unreadable(error),
+            Err(error) => return LogFinding::unreadable(error),
         };
         // The first time, the server responds at once, so that the copy is soon known to be complete.
         let mut wait_s = 0;

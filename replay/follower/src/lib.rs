@@ -6,7 +6,7 @@
 //! ```no_run
 //! use std::path::Path;
 //! use strongroom_domain::Digest;
-//! use strongroom_replay::Finding;
+//! use strongroom_replay::LogFinding;
 //! use strongroom_secrets::read_secret_text;
 //! use strongroom_follower::{Client, CopyStorage, Follower, Identity, Verified};
 //! # use strongroom_eventlog::export::RawEntry;
@@ -15,22 +15,22 @@
 //! struct Printer;
 //!
 //! impl CopyStorage for Printer {
-//!     fn add(&mut self, verified: Verified) -> Result<(), Finding> {
+//!     fn add(&mut self, verified: Verified) -> Result<(), LogFinding> {
 //!         println!("{} {}", verified.actor, verified.payload);
 //!         Ok(())
 //!     }
 //!     // The other functions have nothing to do.
-//! #     fn stored_entries(&mut self, _: u64) -> Result<Vec<RawEntry>, Finding> {
+//! #     fn stored_entries(&mut self, _: u64) -> Result<Vec<RawEntry>, LogFinding> {
 //! #         Ok(Vec::new())
 //! #     }
 //! #     fn unstored(&self) -> usize {
 //! #         0
 //! #     }
-//! #     fn store(&mut self) -> Result<(), Finding> {
+//! #     fn store(&mut self) -> Result<(), LogFinding> {
 //! #         Ok(())
 //! #     }
 //! #     fn discard_unstored(&mut self) {}
-//! #     fn root(&mut self, _: u64) -> Result<Option<Digest>, Finding> {
+//! #     fn root(&mut self, _: u64) -> Result<Option<Digest>, LogFinding> {
 //! #         Ok(None)
 //! #     }
 //! }

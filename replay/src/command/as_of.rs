@@ -9,7 +9,7 @@ use strongroom_domain::{
     RecordedEntry, State, Timestamp, TransferId,
     governance::{ActiveGovernance, Cosignatures},
 };
-use strongroom_replay::{Fault, Finding, Verifier, ledger_account};
+use strongroom_replay::{Fault, LogFinding, Verifier, ledger_account};
 use strongroom_secrets::hd::check_words;
 
 #[derive(Args)]
@@ -46,7 +46,7 @@ fn parse_moment(text: &str) -> Result<Moment, InvalidMoment> {
 }
 
 impl AsOf {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let is_later = |recorded: &RecordedEntry| match self.moment {
             Moment::Position(position) => recorded.head.position.get() > position,
             Moment::Time(time) => recorded.time > time,
@@ -56,10 +56,10 @@ impl AsOf {
         match (self.moment, state.head.position.get()) {
             (Moment::Position(wanted), last) if wanted > last => {
                 let message = format!("the log ends at entry {last}, so it has no entry {wanted}");
-                return Err(Finding::from_fault(Fault::NotThere, message));
+                return Err(LogFinding::from_fault(Fault::NotThere, message));
             }
             (Moment::Time(time), 0) => {
-                return Err(Finding::from_fault(
+                return Err(LogFinding::from_fault(
                     Fault::NotThere,
                     format!("the log begins after {time}"),
                 ));
@@ -88,7 +88,7 @@ impl AsOf {
     }
 }
 
-fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
+fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
     let state = verifier.state();
     let governance = verifier.governance()?;
     let accounts = state.accounts.iter().filter_map(|(id, account)| {

@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use std::path::PathBuf;
 use strongroom_eventlog::{Digest, EntryRef, export::RawEntry, leaf_hash};
-use strongroom_replay::{Fault, Finding, LogSource};
+use strongroom_replay::{Fault, LogFinding, LogSource};
 
 #[derive(Args)]
 pub(crate) struct DiffLogs {
@@ -68,10 +68,10 @@ impl DifferingEntry {
 }
 
 impl DiffLogs {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         if self.a == "-" && self.b == "-" {
             let message = "only one log can come from standard input: name a file for the other";
-            return Err(Finding::unreadable(message));
+            return Err(LogFinding::unreadable(message));
         }
         let difference = self.diff()?;
         output.print(&difference, || print_difference(&difference));
@@ -83,7 +83,7 @@ impl DiffLogs {
     }
 
     /// Compares the logs byte by byte.
-    fn diff(&self) -> Result<Diff, Finding> {
+    fn diff(&self) -> Result<Diff, LogFinding> {
         let mut log_a = open(&self.a, self.password_file.clone())?;
         let mut log_b = LogSource::open(&self.b, self.password_file.clone())?;
         let mut entries = 0_u64;
@@ -92,7 +92,8 @@ impl DiffLogs {
             let next = |source: &mut LogSource, name: &str| match source.read() {
                 Ok(raw) => Ok(raw.map(|raw| raw.pair)),
                 Err(error) => {
-                    Err(Finding::from_fault(error.fault, format!("{name}: {error}")).after(entries))
+                    Err(LogFinding::from_fault(error.fault, format!("{name}: {error}"))
+                        .after(entries))
                 }
             };
             let prefix = |shorter, pair| Diff::Prefix {

@@ -6,7 +6,7 @@ use clap::Args;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 use strongroom_replay::{
-    Collateral, EnclaveCheck, EnclaveOutcome, Fault, Finding, ProvenEnclave, enclaves,
+    Collateral, EnclaveCheck, EnclaveOutcome, Fault, LogFinding, ProvenEnclave, enclaves,
 };
 
 #[derive(Args)]
@@ -20,14 +20,17 @@ pub(crate) struct Enclaves {
 }
 
 impl Enclaves {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         // Collateral from the time of a proof would hide keys that Intel has revoked since.
         let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let collateral = Collateral::read(&self.collateral, now_s)?;
         let checks = enclaves(&collateral, self.log.place.open()?, self.log.pins.expected()?)?;
         let proofs = checks.iter().filter(|check| check.quote.is_some()).count();
         if proofs == 0 {
-            return Err(Finding::from_fault(Fault::NotThere, "the log has no proof of an enclave"));
+            return Err(LogFinding::from_fault(
+                Fault::NotThere,
+                "the log has no proof of an enclave",
+            ));
         }
         let is_invalid =
             |check: &&EnclaveCheck| matches!(check.outcome, EnclaveOutcome::Invalid(_));

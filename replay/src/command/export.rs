@@ -4,7 +4,7 @@ use crate::output::{CommandOutput, print_line};
 use crate::pins::LogArguments;
 use clap::Args;
 use std::path::PathBuf;
-use strongroom_replay::{ExportOptions, Finding, export_directory, export_file};
+use strongroom_replay::{ExportOptions, LogFinding, export_directory, export_file};
 
 #[derive(Args)]
 pub(crate) struct Export {
@@ -25,7 +25,7 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let source = self.place.open()?;
         let options = ExportOptions { segment: self.segment, parquet: self.parquet };
         let (entries, path) = match (&self.out, &self.file) {

@@ -11,7 +11,7 @@ use strongroom_domain::{
     Address, Digest, Event, Timestamp,
     lists::{ListEvent, ListRead},
 };
-use strongroom_replay::{Fault, Finding};
+use strongroom_replay::{Fault, LogFinding};
 
 #[derive(Args)]
 pub(crate) struct Lists {
@@ -56,7 +56,7 @@ enum ListError {
 }
 
 impl Lists {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let mut lists = BTreeMap::new();
         self.log.walk_all(|checked| {
             for (_, event) in &checked.recorded.events {
@@ -64,7 +64,7 @@ impl Lists {
                 let previous = lists.remove(&read.list);
                 let list = apply_reading(previous, read, &self.directory).map_err(|reason| {
                     let message = format!("the list {}, file {}: {reason}", read.list, read.sha256);
-                    Finding::at(Fault::BadList, checked.position(), message)
+                    LogFinding::at(Fault::BadList, checked.position(), message)
                 })?;
                 lists.insert(read.list.clone(), list);
             }

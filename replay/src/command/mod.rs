@@ -1,5 +1,5 @@
 //! The commands of the program. Each one prints its result, and returns the program's exit code, or a
-//! [`strongroom_replay::Finding`], which has one too.
+//! [`strongroom_replay::LogFinding`], which has one too.
 
 pub(crate) mod as_of;
 pub(crate) mod compare;

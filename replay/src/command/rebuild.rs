@@ -6,7 +6,7 @@ use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_eventlog::Position;
 use strongroom_projections::Rebuild as NewReadModel;
-use strongroom_replay::{Finding, Verifier};
+use strongroom_replay::{LogFinding, Verifier};
 
 #[derive(Args)]
 pub(crate) struct Rebuild {
@@ -18,7 +18,7 @@ pub(crate) struct Rebuild {
 }
 
 impl Rebuild {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let verdict = rebuild(&self.log, &self.out, Position::LAST)?.finish()?;
         print_verdict(&verdict, &self.log.pins, output);
         Ok(0)
@@ -26,17 +26,17 @@ impl Rebuild {
 }
 
 /// Creates a read model at `out` from the entries up to `last`. If the log has a fault, the file is removed.
-pub(super) fn rebuild(log: &PinnedLog, out: &Path, last: Position) -> Result<Verifier, Finding> {
-    let mut model = NewReadModel::create(out).map_err(|error| Finding::io(out, error))?;
+pub(super) fn rebuild(log: &PinnedLog, out: &Path, last: Position) -> Result<Verifier, LogFinding> {
+    let mut model = NewReadModel::create(out).map_err(|error| LogFinding::io(out, error))?;
     let walked = log.walk(
         |recorded| recorded.head.position > last,
         |checked| {
             let pushed = model.push(checked.recorded.clone(), checked.actor().to_owned());
-            pushed.map_err(|error| Finding::io(out, error))
+            pushed.map_err(|error| LogFinding::io(out, error))
         },
     );
     let finished = walked.and_then(|verifier| {
-        model.finish().map_err(|error| Finding::io(out, error))?;
+        model.finish().map_err(|error| LogFinding::io(out, error))?;
         Ok(verifier)
     });
     // This function created the file, so it may remove it.

@@ -6,7 +6,7 @@ use crate::pins::PinnedLog;
 use clap::Args;
 use std::io::Write as _;
 use std::path::PathBuf;
-use strongroom_replay::{Finding, Proven, read_policy, read_receipts};
+use strongroom_replay::{LogFinding, Proven, read_policy, read_receipts};
 
 #[derive(Args)]
 pub(crate) struct CheckReceipt {
@@ -18,7 +18,7 @@ pub(crate) struct CheckReceipt {
 }
 
 impl CheckReceipt {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         for proven in read_receipts(&self.file, &read_policy(&self.policy)?)? {
             output.print(&proven, || print_receipt(&proven));
         }
@@ -56,7 +56,7 @@ fn print_receipt(proven: &Proven) {
     );
 }
 
-pub(crate) fn print_policy(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
+pub(crate) fn print_policy(log: &PinnedLog, output: &CommandOutput) -> Result<u8, LogFinding> {
     let verifier = log.walk_all(|_| Ok(()))?;
     let governance = verifier.governance()?;
     let policy = governance.witness_policy()?.to_string();

@@ -14,7 +14,7 @@ use strongroom_domain::{
     screening::ScreeningEvent,
 };
 use strongroom_eventlog::record_commitment;
-use strongroom_replay::{Fault, Finding};
+use strongroom_replay::{Fault, LogFinding};
 
 #[derive(Args)]
 pub(crate) struct Records {
@@ -26,7 +26,7 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let mut records = read_records(&self.directory)?;
         self.log.walk_all(|checked| {
             for record in checked.recorded.events.iter().filter_map(|(_, event)| commitment(event))
@@ -39,7 +39,7 @@ impl Records {
         })?;
         if let Some((record, _)) = records.iter().find(|(_, positions)| positions.is_empty()) {
             let message = format!("no entry of the log relies on the record {record}");
-            return Err(Finding::from_fault(Fault::BadRecord, message));
+            return Err(LogFinding::from_fault(Fault::BadRecord, message));
         }
         output.print(&records, || {
             for (record, positions) in &records {
@@ -54,16 +54,16 @@ impl Records {
 }
 
 /// Checks each file against its name, and returns all records, without any entries yet.
-fn read_records(directory: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Finding> {
+fn read_records(directory: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, LogFinding> {
     let mut records = BTreeMap::new();
-    for file in fs::read_dir(directory).map_err(|error| Finding::io(directory, error))? {
-        let path = file.map_err(|error| Finding::io(directory, error))?.path();
-        let bytes = fs::read(&path).map_err(|error| Finding::io(&path, error))?;
+    for file in fs::read_dir(directory).map_err(|error| LogFinding::io(directory, error))? {
+        let path = file.map_err(|error| LogFinding::io(directory, error))?.path();
+        let bytes = fs::read(&path).map_err(|error| LogFinding::io(&path, error))?;
         let commitment = record_commitment(&bytes);
         let name = path.file_name().unwrap_or_default();
         if *name != *commitment.to_string() {
             let message = format!("{}: the record's commitment is {commitment}", path.display());
-            return Err(Finding::from_fault(Fault::BadRecord, message));
+            return Err(LogFinding::from_fault(Fault::BadRecord, message));
         }
         records.insert(commitment, BTreeSet::new());
     }

@@ -13,7 +13,7 @@ use strongroom_domain::{
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
-use strongroom_replay::{Fault, Finding};
+use strongroom_replay::{Fault, LogFinding};
 
 /// Evidence from a log.
 #[derive(Args)]
@@ -44,19 +44,19 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let (controls, errors) = read_controls(&self.controls);
         if let Some(error) = errors.first() {
-            return Err(Finding::unreadable(error));
+            return Err(LogFinding::unreadable(error));
         }
         let period = Period { from: self.from, to: self.to };
-        let mut evidence = AuditEvidence::new(period).map_err(Finding::unreadable)?;
+        let mut evidence = AuditEvidence::new(period).map_err(LogFinding::unreadable)?;
         let verifier = self.log.walk_all(|checked| {
-            evidence.push(checked.recorded, checked.actor()).map_err(Finding::unreadable)
+            evidence.push(checked.recorded, checked.actor()).map_err(LogFinding::unreadable)
         })?;
         let report = evidence.report(controls, self.standard, self.seed.clone());
-        let report = report.map_err(Finding::unreadable)?;
-        let digest = report.write(&self.out).map_err(Finding::unreadable)?;
+        let report = report.map_err(LogFinding::unreadable)?;
+        let digest = report.write(&self.out).map_err(LogFinding::unreadable)?;
         let governance = verifier.governance()?;
         let signed_by =
             self.signature.as_deref().map(|path| user_who_signed(path, governance, digest));
@@ -77,9 +77,9 @@ fn user_who_signed(
     path: &Path,
     governance: &ActiveGovernance,
     report: Digest,
-) -> Result<UserId, Finding> {
-    let bytes = std::fs::read(path).map_err(Finding::unreadable)?;
-    let signed: ReportSignature = serde_json::from_slice(&bytes).map_err(Finding::unreadable)?;
+) -> Result<UserId, LogFinding> {
+    let bytes = std::fs::read(path).map_err(LogFinding::unreadable)?;
+    let signed: ReportSignature = serde_json::from_slice(&bytes).map_err(LogFinding::unreadable)?;
     let evidence = ApprovalEvidence::Signature { signature: signed.signature };
     let users = governance.users.values();
     let mut key_owners = users.filter(|user| user.approval_keys.contains(&signed.key));
@@ -88,10 +88,10 @@ fn user_who_signed(
     match key_owners.next() {
         Some(user) if is_valid => Ok(user.id),
         Some(_) => {
-            Err(Finding::from_fault(Fault::BadSignature, "the signature is for another report"))
+            Err(LogFinding::from_fault(Fault::BadSignature, "the signature is for another report"))
         }
         // A signature has no date, so a key that was removed could have been stolen, and have signed since.
-        None => Err(Finding::from_fault(
+        None => Err(LogFinding::from_fault(
             Fault::BadSignature,
             "no user in the governance configuration has this key at the end of this log: if it was removed after it signed, \
              check an export from before its removal",

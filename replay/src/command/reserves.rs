@@ -14,7 +14,7 @@ use std::{
 };
 use strongroom_domain::{Amount, Digest};
 use strongroom_replay::{
-    AuditorData, ClientProof, EpochProof, Finding, ReconcilingItem, WalletGap, read_balances,
+    AuditorData, ClientProof, EpochProof, LogFinding, ReconcilingItem, WalletGap, read_balances,
     read_client_file, read_hidden, read_policy, read_receipt, reserves,
 };
 use strongroom_secrets::read_secret;
@@ -55,7 +55,7 @@ pub(crate) struct Reserves {
 }
 
 impl Reserves {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         match (self.epoch, &self.file) {
             (Some(epoch), Some(log)) => self.derive(epoch, log, output)?,
             (_, file) => self.check_files(file.as_deref(), output)?,
@@ -67,7 +67,7 @@ impl Reserves {
         &self,
         client_file: Option<&str>,
         output: &CommandOutput,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         let receipt = match (&self.receipt, &self.witnesses) {
             (Some(receipt), Some(policy)) => Some(read_receipt(receipt, &read_policy(policy)?)?),
             // The command line requires both or none.
@@ -85,7 +85,7 @@ impl Reserves {
         Ok(())
     }
 
-    fn derive(&self, epoch: u32, log: &str, output: &CommandOutput) -> Result<(), Finding> {
+    fn derive(&self, epoch: u32, log: &str, output: &CommandOutput) -> Result<(), LogFinding> {
         let expected = self.pins.expected()?;
         let auditor_data = AuditorData {
             secret: self.secret.as_deref().map(read_epoch_secret).transpose()?,
@@ -101,10 +101,10 @@ impl Reserves {
     }
 }
 
-fn read_epoch_secret(path: &Path) -> Result<[u8; 32], Finding> {
-    let digits = read_secret(path).map_err(|error| Finding::io(path, error))?;
+fn read_epoch_secret(path: &Path) -> Result<[u8; 32], LogFinding> {
+    let digits = read_secret(path).map_err(|error| LogFinding::io(path, error))?;
     let secret = Digest::from_hex(digits.expose());
-    Ok(secret.map_err(|_| Finding::io(path, "a secret must have 64 hex digits"))?.0)
+    Ok(secret.map_err(|_| LogFinding::io(path, "a secret must have 64 hex digits"))?.0)
 }
 
 fn print_client_proof(proof: &ClientProof) {

@@ -4,15 +4,15 @@
 use crate::output::{CommandOutput, both_sides, print_line, warn_if_unpinned};
 use crate::pins::{PinnedLog, Pins};
 use serde_json::json;
-use strongroom_replay::{Finding, LogSummary, RolledBack, Verdict, chain, verify_all};
+use strongroom_replay::{LogFinding, LogSummary, RolledBack, Verdict, chain, verify_all};
 
-pub(crate) fn verify(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
+pub(crate) fn verify(log: &PinnedLog, output: &CommandOutput) -> Result<u8, LogFinding> {
     let verdict = verify_all(log.place.open()?, log.pins.expected()?)?;
     print_verdict(&verdict, &log.pins, output);
     Ok(0)
 }
 
-pub(crate) fn verify_chain(log: &PinnedLog, output: &CommandOutput) -> Result<u8, Finding> {
+pub(crate) fn verify_chain(log: &PinnedLog, output: &CommandOutput) -> Result<u8, LogFinding> {
     let summary = chain(log.place.open()?, log.pins.expected()?)?;
     let result = json!({ "rules": "not checked", "end": end_pinning(&log.pins), "log": summary });
     output.print(&result, || {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use strongroom_domain::Bytes;
 use strongroom_eventlog::TreeHead;
 use strongroom_replay::{
-    Finding, WitnessKind, create_witness_key, last_seen, read_policy, read_witness_key, serve,
+    LogFinding, WitnessKind, create_witness_key, last_seen, read_policy, read_witness_key, serve,
 };
 use strongroom_secrets::{hd::check_words, make_private_directory, outlive_terminal};
 use tokio::signal::unix::{SignalKind, signal};
@@ -62,7 +62,7 @@ enum Action {
 }
 
 impl Witness {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         match &self.action {
             Action::Init { key, name, algorithm } => {
                 let public = create_witness_key(key, name, *algorithm)?;
@@ -84,12 +84,12 @@ impl Witness {
             Action::Serve { key, state, log_policy, listen } => {
                 // An attacker with write access to this directory could erase the record of what
                 // the witness cosigned.
-                make_private_directory(state).map_err(Finding::unreadable)?;
+                make_private_directory(state).map_err(LogFinding::unreadable)?;
                 let key = read_witness_key(key)?;
                 let policy = read_policy(log_policy)?;
                 let witness = strongroom_replay::Witness::open(state, key, &policy)?;
                 run_server(*listen, Arc::new(witness), output)
-                    .map_err(|error| Finding::unreadable(format!("{listen}: {error}")))?;
+                    .map_err(|error| LogFinding::unreadable(format!("{listen}: {error}")))?;
             }
         }
         Ok(0)

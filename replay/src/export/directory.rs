@@ -5,7 +5,7 @@ use super::{
     manifest::{FORMAT, HashedFile, MANIFEST, Manifest, Segment, file_name},
 };
 use crate::{
-    finding::{Fault, Finding},
+    finding::{Fault, LogFinding},
     name::LogName,
     source::LogSource,
 };
@@ -39,11 +39,11 @@ struct Exporter {
 
 /// Writes a log to a new file without checking it, and returns the number of entries. If the source fails, the file keeps
 /// the entries so far, because they are evidence too.
-pub fn export_file(source: LogSource, path: &Path) -> Result<u64, Finding> {
-    let file = File::create_new(path).map_err(|error| Finding::io(path, error))?;
+pub fn export_file(source: LogSource, path: &Path) -> Result<u64, LogFinding> {
+    let file = File::create_new(path).map_err(|error| LogFinding::io(path, error))?;
     let mut exporter = Exporter::new(source)?;
     exporter.write_entries(&file, path, u64::MAX)?;
-    file.sync_all().map_err(|error| Finding::io(path, error))?;
+    file.sync_all().map_err(|error| LogFinding::io(path, error))?;
     Ok(exporter.tree.size())
 }
 
@@ -53,11 +53,11 @@ pub fn export_directory(
     source: LogSource,
     out: &Path,
     options: ExportOptions,
-) -> Result<u64, Finding> {
-    fs::create_dir_all(out).map_err(|error| Finding::io(out, error))?;
+) -> Result<u64, LogFinding> {
+    fs::create_dir_all(out).map_err(|error| LogFinding::io(out, error))?;
     let path = out.join(MANIFEST);
     if path.exists() {
-        return Err(Finding::io(
+        return Err(LogFinding::io(
             &path,
             "a finished export exists already: choose another directory",
         ));
@@ -68,7 +68,7 @@ pub fn export_directory(
         segments.push(exporter.write_segment(out, options)?);
     }
     if segments.is_empty() {
-        return Err(Finding::from_fault(
+        return Err(LogFinding::from_fault(
             Fault::Truncated,
             "the log has no entries: expected a genesis entry",
         ));
@@ -81,38 +81,40 @@ pub fn export_directory(
         tree: exporter.tree.head(),
         segments,
     };
-    let text = serde_json::to_string_pretty(&manifest).map_err(Finding::unreadable)?;
+    let text = serde_json::to_string_pretty(&manifest).map_err(LogFinding::unreadable)?;
     publish(&path, |mut file, part| {
-        writeln!(file, "{text}").map_err(|error| Finding::io(part, error))
+        writeln!(file, "{text}").map_err(|error| LogFinding::io(part, error))
     })?;
     Ok(manifest.last)
 }
 
 impl Exporter {
-    fn new(mut source: LogSource) -> Result<Self, Finding> {
+    fn new(mut source: LogSource) -> Result<Self, LogFinding> {
         let next = source.read()?.map(|raw| raw.pair);
         let name = LogName::default();
         Ok(Self { source, next, tree: Frontier::new(), leaf: Digest::ZERO, name })
     }
 
     /// Writes entries up to the position `last`, or to the end of the log. Errors name the file as `path`.
-    fn write_entries(&mut self, file: &File, path: &Path, last: u64) -> Result<(), Finding> {
+    fn write_entries(&mut self, file: &File, path: &Path, last: u64) -> Result<(), LogFinding> {
         // After an error, dropping the writer flushes it.
         let mut writer = ExportWriter::new(BufWriter::with_capacity(BUFFER_BYTES, file));
         while self.tree.size() < last
             && let Some(pair) = self.next.take()
         {
-            writer.write(&pair.entry, &pair.payload).map_err(|error| Finding::io(path, error))?;
+            writer
+                .write(&pair.entry, &pair.payload)
+                .map_err(|error| LogFinding::io(path, error))?;
             self.leaf = leaf_hash(&pair.entry);
             self.tree.push(self.leaf, |_level, _index, _hash| {});
             self.name.read(self.tree.size(), &pair);
             let next = self.source.read().map_err(|error| error.after(self.tree.size()))?;
             self.next = next.map(|raw| raw.pair);
         }
-        writer.finish().map(drop).map_err(|error| Finding::io(path, error))
+        writer.finish().map(drop).map_err(|error| LogFinding::io(path, error))
     }
 
-    fn write_segment(&mut self, out: &Path, options: ExportOptions) -> Result<Segment, Finding> {
+    fn write_segment(&mut self, out: &Path, options: ExportOptions) -> Result<Segment, LogFinding> {
         let first = self.tree.size().saturating_add(1);
         let last = self.tree.size().saturating_add(options.segment.max(1));
         let name = file_name(first, "jsonl");
@@ -123,7 +125,7 @@ impl Exporter {
             if path.exists() && sha256_of(&path)? != sha256_of(part)? {
                 let reason = "the segment doesn't match the log: export to another directory, or \
                               remove the segment if its size should change";
-                return Err(Finding::io(&path, reason));
+                return Err(LogFinding::io(&path, reason));
             }
             Ok(())
         })?;
@@ -138,33 +140,34 @@ impl Exporter {
 }
 
 #[cfg(not(feature = "parquet"))]
-fn write_table(segment: &Path, _: &File) -> Result<(), Finding> {
-    Err(Finding::io(segment, "this program was built without Parquet"))
+fn write_table(segment: &Path, _: &File) -> Result<(), LogFinding> {
+    Err(LogFinding::io(segment, "this program was built without Parquet"))
 }
 
 #[cfg(feature = "parquet")]
-fn write_table(segment: &Path, table: &File) -> Result<(), Finding> {
+fn write_table(segment: &Path, table: &File) -> Result<(), LogFinding> {
     let written = super::parquet::write_table(segment, table);
-    written
-        .map_err(|error| Finding::io(segment, format!("it can't be written as Parquet: {error}")))
+    written.map_err(|error| {
+        LogFinding::io(segment, format!("it can't be written as Parquet: {error}"))
+    })
 }
 
-fn sha256_of(path: &Path) -> Result<Digest, Finding> {
-    file_sha256(path).map_err(|error| Finding::io(path, error))
+fn sha256_of(path: &Path) -> Result<Digest, LogFinding> {
+    file_sha256(path).map_err(|error| LogFinding::io(path, error))
 }
 
 /// Lets `write` fill `{path}.part`, renames the file when it is durable, and returns its SHA-256. A crash leaves only
 /// a `.part` file, which nothing reads.
 fn publish(
     path: &Path,
-    write: impl FnOnce(&File, &Path) -> Result<(), Finding>,
-) -> Result<Digest, Finding> {
+    write: impl FnOnce(&File, &Path) -> Result<(), LogFinding>,
+) -> Result<Digest, LogFinding> {
     let mut part = path.to_owned();
     part.as_mut_os_string().push(".part");
-    let file = File::create(&part).map_err(|error| Finding::io(&part, error))?;
+    let file = File::create(&part).map_err(|error| LogFinding::io(&part, error))?;
     write(&file, &part)?;
     let placed = file.sync_all().and_then(|()| fs::rename(&part, path));
     let durable = placed.and_then(|()| File::open(path.with_file_name("."))?.sync_all());
-    durable.map_err(|error| Finding::io(path, error))?;
+    durable.map_err(|error| LogFinding::io(path, error))?;
     sha256_of(path)
 }

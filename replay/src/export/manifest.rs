@@ -1,6 +1,6 @@
 //! The manifest of an export: which segments it has, and the hashes that they must have.
 
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use crate::name::Origin;
 use serde::{Deserialize, Serialize};
 use strongroom_eventlog::{Digest, Head, TreeHead};
@@ -111,11 +111,11 @@ impl Manifest {
         head: Head,
         tree: TreeHead,
         origin: Option<Origin>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         let position = head.position.get();
         if position < self.last {
             let expected = format!("entry {} (from the manifest)", self.last);
-            return Err(Finding::truncated(head, expected));
+            return Err(LogFinding::truncated(head, expected));
         }
         if head.leaf != self.head || tree != self.tree {
             let message = format!(
@@ -129,7 +129,7 @@ impl Manifest {
                 self.tree.size,
                 self.tree.root
             );
-            return Err(Finding::at(Fault::BadManifest, position, message));
+            return Err(LogFinding::at(Fault::BadManifest, position, message));
         }
         let origin = origin.map(|origin| origin.to_string());
         if self.origin != origin {
@@ -139,7 +139,7 @@ impl Manifest {
                 text(&origin),
                 text(&self.origin)
             );
-            return Err(Finding::from_fault(Fault::BadManifest, message));
+            return Err(LogFinding::from_fault(Fault::BadManifest, message));
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use super::{
     BUFFER_BYTES, file_sha256,
     manifest::{MANIFEST, Manifest, Segment},
 };
-use crate::finding::{Fault, Finding};
+use crate::finding::{Fault, LogFinding};
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -26,9 +26,9 @@ pub(crate) struct Segments {
 }
 
 impl Segments {
-    pub(crate) fn open(directory: &Path) -> Result<Self, Finding> {
+    pub(crate) fn open(directory: &Path) -> Result<Self, LogFinding> {
         let path = directory.join(MANIFEST);
-        let refuse = |reason: String| Finding::in_file(Fault::BadManifest, &path, reason);
+        let refuse = |reason: String| LogFinding::in_file(Fault::BadManifest, &path, reason);
         let text = fs::read(&path).map_err(|error| {
             refuse(format!("{error}: without a manifest the export is not finished"))
         })?;
@@ -38,12 +38,12 @@ impl Segments {
     }
 
     /// Reads the next entry and payload into `pair`. Returns `false` at the end.
-    pub(crate) fn read(&mut self, pair: &mut RawEntry) -> Result<bool, Finding> {
+    pub(crate) fn read(&mut self, pair: &mut RawEntry) -> Result<bool, LogFinding> {
         while let Some(segment) = self.manifest.segments.get(self.index) {
             let Some(reader) = &mut self.reader else {
                 let path = self.directory.join(&segment.file);
                 let file = File::open(&path)
-                    .map_err(|error| Finding::in_file(Fault::Missing, &path, error))?;
+                    .map_err(|error| LogFinding::in_file(Fault::Missing, &path, error))?;
                 self.reader = Some(ExportReader::new(BufReader::with_capacity(BUFFER_BYTES, file)));
                 continue;
             };
@@ -51,7 +51,7 @@ impl Segments {
                 if self.entries == segment.last {
                     let message =
                         format!("segment {} should end, but has more entries", segment.file);
-                    return Err(Finding::from_fault(Fault::Repeated, message));
+                    return Err(LogFinding::from_fault(Fault::Repeated, message));
                 }
                 self.entries = self.entries.saturating_add(1);
                 self.leaf = leaf_hash(&pair.entry);
@@ -65,30 +65,30 @@ impl Segments {
     }
 
     /// Compares a segment that was read to its end with the manifest.
-    fn check_end(&self, segment: &Segment) -> Result<(), Finding> {
+    fn check_end(&self, segment: &Segment) -> Result<(), LogFinding> {
         let Segment { file, last, head, .. } = segment;
         if self.entries < *last {
             let message = format!("segment {file} ends, but the manifest says after entry {last}");
-            return Err(Finding::from_fault(Fault::Truncated, message));
+            return Err(LogFinding::from_fault(Fault::Truncated, message));
         }
         self.check_hash(file, segment.sha256)?;
         if self.leaf != *head {
             let message =
                 format!("{file} ends with leaf {}, but the manifest says {head}", self.leaf);
-            return Err(Finding::from_fault(Fault::BadManifest, message));
+            return Err(LogFinding::from_fault(Fault::BadManifest, message));
         }
         segment.parquet.as_ref().map_or(Ok(()), |table| self.check_hash(&table.file, table.sha256))
     }
 
-    fn check_hash(&self, file: &str, expected: Digest) -> Result<(), Finding> {
+    fn check_hash(&self, file: &str, expected: Digest) -> Result<(), LogFinding> {
         let path = self.directory.join(file);
-        let actual =
-            file_sha256(&path).map_err(|error| Finding::in_file(Fault::Missing, &path, error))?;
+        let actual = file_sha256(&path)
+            .map_err(|error| LogFinding::in_file(Fault::Missing, &path, error))?;
         if actual == expected {
             return Ok(());
         }
         let reason =
             format!("it was changed: its SHA-256 is {actual}, but the manifest says {expected}");
-        Err(Finding::in_file(Fault::BadManifest, &path, reason))
+        Err(LogFinding::in_file(Fault::BadManifest, &path, reason))
     }
 }

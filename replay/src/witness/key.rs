@@ -1,6 +1,6 @@
 //! The file with a witness's private key: one line, readable only by its owner.
 
-use crate::finding::Finding;
+use crate::finding::LogFinding;
 use clap::ValueEnum;
 use rand::{RngCore as _, rngs::OsRng};
 use std::path::Path;
@@ -31,13 +31,18 @@ impl WitnessKind {
     }
 
     /// `path` is the key's file, which an error names.
-    fn key(self, path: &Path, name: &str, seed: &[u8; SEED_BYTES]) -> Result<WitnessKey, Finding> {
-        let name = KeyName::new(name).map_err(|error| Finding::io(path, error))?;
+    fn key(
+        self,
+        path: &Path,
+        name: &str,
+        seed: &[u8; SEED_BYTES],
+    ) -> Result<WitnessKey, LogFinding> {
+        let name = KeyName::new(name).map_err(|error| LogFinding::io(path, error))?;
         let key = match self {
             Self::Ed25519 => WitnessKey::ed25519(name, seed),
             Self::MlDsa44 => WitnessKey::ml_dsa_44(name, seed),
         };
-        key.map_err(|error| Finding::io(path, error))
+        key.map_err(|error| LogFinding::io(path, error))
     }
 }
 
@@ -46,13 +51,13 @@ pub fn create_witness_key(
     path: &Path,
     name: &str,
     kind: WitnessKind,
-) -> Result<VerifierKey, Finding> {
+) -> Result<VerifierKey, LogFinding> {
     let mut seed = Zeroizing::new([0; SEED_BYTES]);
     OsRng.fill_bytes(seed.as_mut());
     let key = kind.key(path, name, &seed)?;
     let line = key_line(kind, name, &seed);
     let written = write_durably(path, line.as_bytes(), IfExists::Keep);
-    written.map_err(|error| Finding::io(path, error))?;
+    written.map_err(|error| LogFinding::io(path, error))?;
     Ok(key.verifier().clone())
 }
 
@@ -71,9 +76,9 @@ fn key_line(kind: WitnessKind, name: &str, seed: &[u8; SEED_BYTES]) -> Zeroizing
 }
 
 /// Reads a file from [`create_witness_key`]. Refuses if others than the owner can read it.
-pub fn read_witness_key(path: &Path) -> Result<WitnessKey, Finding> {
-    let text = read_secret_text(path).map_err(|error| Finding::io(path, error))?;
-    let refuse = || Finding::io(path, "not a witness key: create one with `witness init`");
+pub fn read_witness_key(path: &Path) -> Result<WitnessKey, LogFinding> {
+    let text = read_secret_text(path).map_err(|error| LogFinding::io(path, error))?;
+    let refuse = || LogFinding::io(path, "not a witness key: create one with `witness init`");
     let words: Vec<_> = text.expose().trim_end().split(' ').collect();
     let [FORMAT, kind, name, seed] = words[..] else { return Err(refuse()) };
     let kind = WitnessKind::from_str(kind, false).map_err(|_| refuse())?;

@@ -7,7 +7,7 @@ mod server;
 pub use key::{WitnessKind, create_witness_key, read_witness_key};
 pub use server::serve;
 
-use crate::finding::Finding;
+use crate::finding::LogFinding;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
@@ -78,11 +78,11 @@ impl Witness {
         directory: &Path,
         key: WitnessKey,
         policy: &WitnessPolicy,
-    ) -> Result<Self, Finding> {
+    ) -> Result<Self, LogFinding> {
         let path = directory.join("lock");
-        let lock = File::create(&path).map_err(|error| Finding::io(&path, error))?;
+        let lock = File::create(&path).map_err(|error| LogFinding::io(&path, error))?;
         let in_use = "another witness uses this directory: stop it first";
-        lock.try_lock().map_err(|_| Finding::io(&path, in_use))?;
+        lock.try_lock().map_err(|_| LogFinding::io(&path, in_use))?;
         let mut logs = BTreeMap::new();
         for verifier in policy.logs() {
             let origin = verifier.origin().as_str().to_owned();
@@ -190,35 +190,35 @@ fn own_note(origin: &str, note: &Note, cosignature: Option<&NoteSignature>) -> S
 }
 
 /// Returns what a witness cosigned last of each log. The witness can run meanwhile.
-pub fn last_seen(directory: &Path) -> Result<Vec<Checkpoint>, Finding> {
-    let files = std::fs::read_dir(directory).map_err(|error| Finding::io(directory, error))?;
+pub fn last_seen(directory: &Path) -> Result<Vec<Checkpoint>, LogFinding> {
+    let files = std::fs::read_dir(directory).map_err(|error| LogFinding::io(directory, error))?;
     let mut seen = Vec::new();
     for file in files {
-        let path = file.map_err(|error| Finding::io(directory, error))?.path();
+        let path = file.map_err(|error| LogFinding::io(directory, error))?.path();
         if path.extension().is_none_or(|extension| extension != "checkpoint") {
             continue;
         }
-        let text = std::fs::read_to_string(&path).map_err(|error| Finding::io(&path, error))?;
-        let note = text.parse::<Note>().map_err(|error| Finding::io(&path, error))?;
+        let text = std::fs::read_to_string(&path).map_err(|error| LogFinding::io(&path, error))?;
+        let note = text.parse::<Note>().map_err(|error| LogFinding::io(&path, error))?;
         let checkpoint = note.text().parse::<Checkpoint>();
-        seen.push(checkpoint.map_err(|error| Finding::io(&path, error))?);
+        seen.push(checkpoint.map_err(|error| LogFinding::io(&path, error))?);
     }
     Ok(seen)
 }
 
 /// Returns what the witness cosigned last. `None` only if there is no file: an unreadable file is
 /// an error.
-fn last_cosigned(directory: &Path, verifier: &LogVerifier) -> Result<Option<TreeHead>, Finding> {
+fn last_cosigned(directory: &Path, verifier: &LogVerifier) -> Result<Option<TreeHead>, LogFinding> {
     let path = directory.join(file_name(verifier.origin().as_str(), "checkpoint"));
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(Finding::io(&path, error)),
+        Err(error) => return Err(LogFinding::io(&path, error)),
     };
     let corrupt = |error: &dyn Display| {
         let advice =
             "the witness's last checkpoint is corrupt, so create a new key and a new directory";
-        Finding::io(&path, format!("{advice}: {error}"))
+        LogFinding::io(&path, format!("{advice}: {error}"))
     };
     let note: Note =
         text.parse().map_err(|error: strongroom_eventlog::NoteError| corrupt(&error))?;

@@ -23,7 +23,7 @@ use strongroom_domain::{
     screening_status, subjects,
 };
 use strongroom_observer::CustodyConnection;
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 use strongroom_worker::{Log, StepError, Wake};
 
 /// How long a result counts, in seconds. Jobs give it again before a transfer is signed later.
@@ -38,8 +38,8 @@ pub struct CustodyClient {
 
 impl CustodyClient {
     /// Opens the pending reviews in the data directory. Fails if their files can't be read or created.
-    pub fn open(connection: CustodyConnection, data: &Path) -> Result<Self, Finding> {
-        let ids = Ids::open(data).map_err(Finding::unreadable)?;
+    pub fn open(connection: CustodyConnection, data: &Path) -> Result<Self, LogFinding> {
+        let ids = Ids::open(data).map_err(LogFinding::unreadable)?;
         Ok(Self { connection, reviews: Arc::new(Reviews::new(data, ids)) })
     }
 

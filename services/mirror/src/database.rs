@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::Digest;
 use strongroom_eventlog::TreeHead;
 use strongroom_projections::{FORMAT, Row, RowChange};
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 use tokio::runtime::Runtime;
 
 /// Takes the lock of the only process that may write. Its numbers are "SRlg" in ASCII, and 2, because
@@ -61,8 +61,8 @@ pub(crate) fn integer(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-pub(crate) fn failed(error: &sqlx::Error) -> Finding {
-    Finding::unreadable(format!("the database: {error}"))
+pub(crate) fn failed(error: &sqlx::Error) -> LogFinding {
+    LogFinding::unreadable(format!("the database: {error}"))
 }
 
 impl Batch {
@@ -108,7 +108,7 @@ impl Batch {
 
 impl Database {
     /// Connects with read-only access.
-    pub(crate) fn reader(url: &str) -> Result<Self, Finding> {
+    pub(crate) fn reader(url: &str) -> Result<Self, LogFinding> {
         let mut this = Self::connect(url)?;
         let sql = "SET ROLE strongroom_analyst; SET default_transaction_read_only = on";
         this.run(async |db| sqlx::raw_sql(sql).execute(db).await)?;
@@ -116,25 +116,25 @@ impl Database {
     }
 
     /// Connects as the only one who writes. Creates the tables in an empty database.
-    pub(crate) fn writer(url: &str) -> Result<Self, Finding> {
+    pub(crate) fn writer(url: &str) -> Result<Self, LogFinding> {
         let mut this = Self::connect(url)?;
         // Another build can have other projections, so it needs another database.
         let schema = schema::schema();
         let format = Digest::tagged("regulator", &[&schema, &FORMAT.to_string()]).to_string();
         match this.run(async |db| open(db, schema, &format).await)? {
             None => Ok(this),
-            Some(refused) => Err(Finding::unreadable(format!("the database {refused}"))),
+            Some(refused) => Err(LogFinding::unreadable(format!("the database {refused}"))),
         }
     }
 
-    fn connect(url: &str) -> Result<Self, Finding> {
+    fn connect(url: &str) -> Result<Self, LogFinding> {
         // Any user on this host can read a process's arguments.
         let parsed = reqwest::Url::parse(url)
-            .map_err(|error| Finding::unreadable(format!("--database isn't a URL: {error}")))?;
+            .map_err(|error| LogFinding::unreadable(format!("--database isn't a URL: {error}")))?;
         let mut names = parsed.query_pairs().map(|(name, _)| name.to_lowercase());
         if parsed.password().is_some() || names.any(|name| name.contains("password")) {
             let message = "--database can't contain a password: put it into ~/.pgpass (mode 0600)";
-            return Err(Finding::unreadable(message));
+            return Err(LogFinding::unreadable(message));
         }
         let options: PgConnectOptions = url.parse().map_err(|error| failed(&error))?;
         let options = options
@@ -142,7 +142,7 @@ impl Database {
             .options([(DIRECT, "on")])
             .disable_statement_logging();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(Finding::unreadable)?;
+        let runtime = runtime.map_err(LogFinding::unreadable)?;
         let db = runtime.block_on(connect(&options))?;
         Ok(Self { db, runtime })
     }
@@ -151,14 +151,14 @@ impl Database {
     pub(crate) fn run<T>(
         &mut self,
         work: impl AsyncFnOnce(&mut PgConnection) -> sqlx::Result<T>,
-    ) -> Result<T, Finding> {
+    ) -> Result<T, LogFinding> {
         self.runtime.block_on(work(&mut self.db)).map_err(|error| failed(&error))
     }
 
     pub(crate) fn execute(
         &mut self,
         query: Query<'_, Postgres, PgArguments>,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         self.run(async |db| query.execute(db).await).map(drop)
     }
 
@@ -167,7 +167,7 @@ impl Database {
         &mut self,
         after: u64,
         limit: u64,
-    ) -> Result<Vec<(String, String)>, Finding> {
+    ) -> Result<Vec<(String, String)>, LogFinding> {
         let sql = "SELECT entry, payload FROM log.entries WHERE position > $1
                    ORDER BY position LIMIT $2";
         let query = sqlx::query_as(sql).bind(integer(after)).bind(integer(limit));
@@ -176,10 +176,10 @@ impl Database {
 }
 
 /// Refuses a pooler before anything is locked, because it could keep the lock after this program has ended.
-async fn connect(options: &PgConnectOptions) -> Result<PgConnection, Finding> {
+async fn connect(options: &PgConnectOptions) -> Result<PgConnection, LogFinding> {
     let pooled = || {
         let reason = "--database must lead to PostgreSQL itself, not to a pooler such as PgBouncer";
-        Finding::unreadable(reason)
+        LogFinding::unreadable(reason)
     };
     let connected = PgConnection::connect_with(options).await;
     let mut db = connected.map_err(|error| {

@@ -19,7 +19,7 @@ use std::{
 };
 use strongroom_domain::{AccountId, Digest};
 use strongroom_follower::{Client, Follower, Identity};
-use strongroom_replay::{Finding, LogSource};
+use strongroom_replay::{LogFinding, LogSource};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
 use uuid::Uuid;
 
@@ -94,9 +94,9 @@ struct Login {
 }
 
 impl Login {
-    fn open(&self) -> Result<Client, Finding> {
-        let token = read_secret_text(&self.token_file).map_err(Finding::unreadable)?;
-        Client::new(&self.server, Identity::Token(token)).map_err(Finding::unreadable)
+    fn open(&self) -> Result<Client, LogFinding> {
+        let token = read_secret_text(&self.token_file).map_err(LogFinding::unreadable)?;
+        Client::new(&self.server, Identity::Token(token)).map_err(LogFinding::unreadable)
     }
 }
 
@@ -118,16 +118,16 @@ struct Log {
 
 impl Log {
     /// Verifies all that the database has.
-    fn open(&self) -> Result<Follower<Records>, Finding> {
+    fn open(&self) -> Result<Follower<Records>, LogFinding> {
         Follower::open(Records::open(&self.place.database)?, self.genesis)
     }
 }
 
 impl Command {
-    fn run(self) -> Result<(), Finding> {
+    fn run(self) -> Result<(), LogFinding> {
         match self {
             Self::Follow { login, log } => {
-                outlive_terminal().map_err(Finding::unreadable)?;
+                outlive_terminal().map_err(LogFinding::unreadable)?;
                 let server = login.open()?;
                 let mut follower = log.open()?;
                 note(&format!("{} entries are verified; following the server", follower.size()));
@@ -159,23 +159,24 @@ impl Command {
 }
 
 /// Returns the position of the entry that records the question.
-fn ask_name(server: &Client, account: AccountId, reason: &str) -> Result<u64, Finding> {
+fn ask_name(server: &Client, account: AccountId, reason: &str) -> Result<u64, LogFinding> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(Finding::unreadable)?;
+    let runtime = runtime.map_err(LogFinding::unreadable)?;
     let path = format!("/api/v1/accounts/{account}/name-requests");
     let idempotency_key = Uuid::now_v7().to_string();
     let body = json!({ "reason": reason });
     let recorded = runtime.block_on(server.post(&path, &idempotency_key, &body));
-    let recorded = recorded.map_err(Finding::unreadable)?;
+    let recorded = recorded.map_err(LogFinding::unreadable)?;
     let position = recorded.get("position").and_then(Value::as_u64);
-    position.ok_or_else(|| Finding::unreadable("the server didn't say where it is recorded"))
+    position.ok_or_else(|| LogFinding::unreadable("the server didn't say where it is recorded"))
 }
 
 /// Writes part of the output.
-fn say(text: &[u8]) -> Result<(), Finding> {
+fn say(text: &[u8]) -> Result<(), LogFinding> {
     let written = io::stdout().write_all(text);
-    written
-        .map_err(|error| Finding::unreadable(format!("standard output can't be written: {error}")))
+    written.map_err(|error| {
+        LogFinding::unreadable(format!("standard output can't be written: {error}"))
+    })
 }
 
 /// Prints a message for the operator.

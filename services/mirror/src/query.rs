@@ -6,7 +6,7 @@ use crate::{
 };
 use futures::TryStreamExt as _;
 use sqlx::postgres::PgConnection;
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 
 /// The status of the database. All columns are texts, and empty if there is no value.
 const STATUS: &str = "SELECT coalesce(log_size, 0)::text, coalesce(log_root, ''),
@@ -21,7 +21,7 @@ pub(crate) fn write(
     database: &mut Database,
     sql: &str,
     position: Option<u64>,
-) -> Result<(), Finding> {
+) -> Result<(), LogFinding> {
     let [size, root, until, age, trouble] = database.run(async |db| begin(db, position).await)?;
     note(&format!("{size} entries of the log, root {root}, complete until {until} ({age} ago)"));
     if !trouble.is_empty() {
@@ -42,7 +42,7 @@ async fn begin(db: &mut PgConnection, position: Option<u64>) -> Result<[String; 
     Ok(status.into())
 }
 
-async fn copy(db: &mut PgConnection, sql: &str) -> Result<(), Finding> {
+async fn copy(db: &mut PgConnection, sql: &str) -> Result<(), LogFinding> {
     // On a line of its own, so that a comment at the end of the query doesn't hide the rest.
     let sql = sql.trim_end_matches(|end: char| end == ';' || end.is_whitespace());
     let copy = format!("COPY ({sql}\n) TO STDOUT (FORMAT csv, HEADER)");

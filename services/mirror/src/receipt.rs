@@ -8,7 +8,7 @@ use strongroom_eventlog::{
     Digest, NoteError, PolicyTextError, Receipt, Tile, Tiles, WitnessPolicy, leaf_hash,
     tree::{TILE_WIDTH, inclusion_tiles, prove_inclusion},
 };
-use strongroom_replay::{Fault, Finding};
+use strongroom_replay::{Fault, LogFinding};
 
 /// The smallest checkpoint of this log that covers an entry, and the policy by which it counts.
 const CHECKPOINT: &str = "SELECT c.size, c.note, c.policy FROM log.checkpoints c
@@ -18,9 +18,9 @@ const SUBTREES: &str = "SELECT hash FROM log.subtrees
    WHERE level = $1 AND number >= $2 AND number < $3 ORDER BY number";
 
 /// Makes the receipt of an entry, and checks it.
-pub(crate) fn for_position(database: &mut Database, position: u64) -> Result<Receipt, Finding> {
-    let missing = |what: &str| Finding::at(Fault::NotThere, position, what);
-    let bad = |error: &dyn ToString| Finding::at(Fault::BadReceipt, position, error.to_string());
+pub(crate) fn for_position(database: &mut Database, position: u64) -> Result<Receipt, LogFinding> {
+    let missing = |what: &str| LogFinding::at(Fault::NotThere, position, what);
+    let bad = |error: &dyn ToString| LogFinding::at(Fault::BadReceipt, position, error.to_string());
     let unknown = || missing("the database has no such entry");
     let index = position.checked_sub(1).ok_or_else(unknown)?;
     let (entry, payload) = database.entries(index, 1)?.pop().ok_or_else(unknown)?;
@@ -44,7 +44,7 @@ pub(crate) fn for_position(database: &mut Database, position: u64) -> Result<Rec
 }
 
 impl Database {
-    fn tile(&mut self, tile: Tile) -> Result<Vec<Digest>, Finding> {
+    fn tile(&mut self, tile: Tile) -> Result<Vec<Digest>, LogFinding> {
         let first = tile.index.saturating_mul(TILE_WIDTH.into());
         if tile.level == 0 {
             let entries = self.entries(first, tile.width.into())?;

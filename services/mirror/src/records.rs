@@ -11,7 +11,7 @@ use strongroom_eventlog::{
 };
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_projections::Changes;
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 
 /// How many entries to read at once.
 const BATCH: u64 = 500;
@@ -25,18 +25,18 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn open(url: &str) -> Result<Self, Finding> {
+    pub(crate) fn open(url: &str) -> Result<Self, LogFinding> {
         Ok(Self {
             database: Database::writer(url)?,
             tree: Frontier::new(),
-            projections: Changes::new().map_err(Finding::unreadable)?,
+            projections: Changes::new().map_err(LogFinding::unreadable)?,
             batch: Batch::default(),
         })
     }
 }
 
 impl CopyStorage for Records {
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding> {
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, LogFinding> {
         let stored = self.database.entries(after, BATCH)?.into_iter();
         let pair = |(entry, payload): (String, String)| RawEntry {
             entry: entry.into_bytes(),
@@ -45,7 +45,7 @@ impl CopyStorage for Records {
         Ok(stored.map(pair).collect())
     }
 
-    fn add(&mut self, entry: Verified) -> Result<(), Finding> {
+    fn add(&mut self, entry: Verified) -> Result<(), LogFinding> {
         let Verified { recorded, actor, entry, payload, tree } = entry;
         let batch = &mut self.batch;
         let position = recorded.head.position.get();
@@ -53,7 +53,7 @@ impl CopyStorage for Records {
             batch.subtree(level, number, hash);
         });
         let changes = self.projections.apply(recorded, actor);
-        for change in changes.map_err(Finding::unreadable)? {
+        for change in changes.map_err(LogFinding::unreadable)? {
             batch.change(change, position);
         }
         batch.entry(entry, payload, tree);
@@ -64,7 +64,7 @@ impl CopyStorage for Records {
         self.batch.len()
     }
 
-    fn store(&mut self) -> Result<(), Finding> {
+    fn store(&mut self) -> Result<(), LogFinding> {
         let batch = mem::take(&mut self.batch);
         self.database.run(async |db| database::store(db, batch).await)
     }
@@ -73,7 +73,7 @@ impl CopyStorage for Records {
         self.batch = Batch::default();
     }
 
-    fn root(&mut self, size: u64) -> Result<Option<Digest>, Finding> {
+    fn root(&mut self, size: u64) -> Result<Option<Digest>, LogFinding> {
         let query = sqlx::query_scalar("SELECT root FROM log.entries WHERE position = $1")
             .bind(integer(size));
         let root: Option<Vec<u8>> = self.database.run(async |db| query.fetch_optional(db).await)?;
@@ -84,7 +84,7 @@ impl CopyStorage for Records {
         &mut self,
         checkpoint: &WitnessedCheckpoint,
         policy: &WitnessPolicy,
-    ) -> Result<(), Finding> {
+    ) -> Result<(), LogFinding> {
         let head = checkpoint.head();
         let names = checkpoint.cosigners().iter().map(|cosigner| cosigner.name.to_string());
         let mut times: Vec<u64> =
@@ -106,17 +106,17 @@ impl CopyStorage for Records {
         self.database.execute(query)
     }
 
-    fn confirmed(&mut self) -> Result<(), Finding> {
+    fn confirmed(&mut self) -> Result<(), LogFinding> {
         let sql = "UPDATE log.contact SET confirmed_at = now(), trouble = NULL, since = NULL";
         self.database.execute(sqlx::query(sql))
     }
 
-    fn clear_trouble(&mut self) -> Result<(), Finding> {
+    fn clear_trouble(&mut self) -> Result<(), LogFinding> {
         // An export can't show that there is no newer entry, so this isn't a confirmation.
         self.database.execute(sqlx::query("UPDATE log.contact SET trouble = NULL, since = NULL"))
     }
 
-    fn record_trouble(&mut self, reason: &str) -> Result<(), Finding> {
+    fn record_trouble(&mut self, reason: &str) -> Result<(), LogFinding> {
         let sql = "UPDATE log.contact SET trouble = $1, since = coalesce(since, now())";
         self.database.execute(sqlx::query(sql).bind(reason))
     }

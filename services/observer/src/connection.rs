@@ -22,7 +22,7 @@ use strongroom_domain::{
     reason::ReasonRenderer,
 };
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 use strongroom_rpc::ReadState;
 use strongroom_worker::{Log, StepError, Wake};
 use tokio::{
@@ -52,7 +52,7 @@ pub struct ConnectionSettings {
 }
 
 /// Verifies the copy of the log, which can take minutes, and returns its state. For commands.
-pub fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, Finding> {
+pub fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, LogFinding> {
     Ok(Follower::open(LogCopy::open(data)?, genesis)?.verified_log())
 }
 
@@ -76,7 +76,7 @@ struct ConnectionParts {
 
 impl CustodyConnection {
     /// Verifies the copy that is here, which can take minutes, and then follows the custody server.
-    pub fn open(settings: ConnectionSettings) -> Result<Self, Finding> {
+    pub fn open(settings: ConnectionSettings) -> Result<Self, LogFinding> {
         let ConnectionSettings { data, server, genesis, service_account, sign } = settings;
         let copy = LogCopy::open(&data)?;
         let streams = copy.streams.clone();
@@ -86,7 +86,7 @@ impl CustodyConnection {
         let new_client = || {
             let identity =
                 Identity::ServiceAccount { id: service_account, sign: Arc::clone(&sign) };
-            Client::new(&server, identity).map_err(Finding::unreadable)
+            Client::new(&server, identity).map_err(LogFinding::unreadable)
         };
         let log = follower.verified_log();
         let client = new_client()?;
@@ -98,7 +98,7 @@ impl CustodyConnection {
             stop.send_replace(Some(format!("the log is wrong: {finding}")));
         };
         let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
-        following.map_err(Finding::unreadable)?;
+        following.map_err(LogFinding::unreadable)?;
         let parts =
             ConnectionParts { log, client, service_account, sign, streams, is_complete, stopped };
         Ok(Self(Arc::new(Box::new(parts))))
@@ -106,14 +106,14 @@ impl CustodyConnection {
 
     /// Waits until the whole log was read. Before that, a copy that was restored from a backup doesn't say what was
     /// erased since. Blocks.
-    pub fn catch_up(&self) -> Result<(), Finding> {
+    pub fn catch_up(&self) -> Result<(), LogFinding> {
         while !self.0.is_complete.load(Ordering::Acquire) {
             // There is no reason if the thread that follows the log has panicked.
             let is_gone = self.0.stopped.has_changed().is_err();
             let reason = self.0.stopped.borrow().clone();
             let reason = reason.or_else(|| is_gone.then(|| FOLLOWER_STOPPED.to_owned()));
             if let Some(reason) = reason {
-                return Err(Finding::unreadable(reason));
+                return Err(LogFinding::unreadable(reason));
             }
             thread::sleep(POLL_INTERVAL);
         }

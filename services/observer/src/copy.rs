@@ -12,7 +12,7 @@ use std::{
 use strongroom_domain::{Digest, Stream};
 use strongroom_eventlog::export::RawEntry;
 use strongroom_follower::{CopyStorage, Verified};
-use strongroom_replay::Finding;
+use strongroom_replay::LogFinding;
 use tokio::sync::broadcast;
 
 /// How many entries are read at once.
@@ -40,8 +40,8 @@ pub(crate) struct LogCopy {
     pub(crate) is_complete: Arc<AtomicBool>,
 }
 
-fn failed(error: &rusqlite::Error) -> Finding {
-    Finding::unreadable(format!("the copy of the log: {error}"))
+fn failed(error: &rusqlite::Error) -> LogFinding {
+    LogFinding::unreadable(format!("the copy of the log: {error}"))
 }
 
 /// Positions end at 2^53 - 1, so all of them fit.
@@ -51,7 +51,7 @@ fn integer(number: u64) -> i64 {
 
 impl LogCopy {
     /// Opens the copy in this server's directory.
-    pub(crate) fn open(data: &Path) -> Result<Self, Finding> {
+    pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
         let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
         let db = Connection::open(data.join("log.db")).map_err(|error| failed(&error))?;
         db.execute_batch(SCHEMA).map_err(|error| failed(&error))?;
@@ -81,11 +81,11 @@ impl LogCopy {
 }
 
 impl CopyStorage for LogCopy {
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding> {
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, LogFinding> {
         self.read(after).map_err(|error| failed(&error))
     }
 
-    fn add(&mut self, entry: Verified) -> Result<(), Finding> {
+    fn add(&mut self, entry: Verified) -> Result<(), LogFinding> {
         self.batch.push(entry);
         Ok(())
     }
@@ -94,7 +94,7 @@ impl CopyStorage for LogCopy {
         self.batch.len()
     }
 
-    fn store(&mut self) -> Result<(), Finding> {
+    fn store(&mut self) -> Result<(), LogFinding> {
         let batch = mem::take(&mut self.batch);
         self.write(&batch).map_err(|error| failed(&error))?;
         for (stream, _) in batch.into_iter().flat_map(|entry| entry.recorded.events) {
@@ -108,18 +108,18 @@ impl CopyStorage for LogCopy {
         self.batch.clear();
     }
 
-    fn confirmed(&mut self) -> Result<(), Finding> {
+    fn confirmed(&mut self) -> Result<(), LogFinding> {
         self.is_complete.store(true, Ordering::Release);
         Ok(())
     }
 
-    fn root(&mut self, size: u64) -> Result<Option<Digest>, Finding> {
+    fn root(&mut self, size: u64) -> Result<Option<Digest>, LogFinding> {
         let sql = "SELECT root FROM entries WHERE position = ?1";
         let stored = self.db.query_row(sql, [integer(size)], |row| row.get::<_, String>(0));
         let root = stored.optional().map_err(|error| failed(&error))?;
         let root = root.map(|root| root.parse::<Digest>()).transpose();
         root.map_err(|_| {
-            Finding::unreadable(format!("the copy of the log: entry {size} has no root"))
+            LogFinding::unreadable(format!("the copy of the log: entry {size} has no root"))
         })
     }
 }

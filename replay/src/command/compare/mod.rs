@@ -17,7 +17,7 @@ use strongroom_projections::{
     ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, Sides, TRANSFERS,
     View, WALLETS,
 };
-use strongroom_replay::{Fault, Finding, Totals, Verifier};
+use strongroom_replay::{Fault, LogFinding, Totals, Verifier};
 
 #[derive(Args)]
 pub(crate) struct Compare {
@@ -58,11 +58,11 @@ struct StateComparison {
 }
 
 impl Compare {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
-        let model = ReadOnly::open(&self.read_model).map_err(Finding::unreadable)?;
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
+        let model = ReadOnly::open(&self.read_model).map_err(LogFinding::unreadable)?;
         // One view is one snapshot of the read model, even if reading the log takes long.
         let comparison =
-            model.view(|view| Ok(self.compare(view))).map_err(Finding::unreadable)??;
+            model.view(|view| Ok(self.compare(view))).map_err(LogFinding::unreadable)??;
         let Comparison { position, leaf, rows, differences } = &comparison;
         let verdict = if differences.is_empty() { "ok" } else { Fault::Differs.name() };
         output.print(&serde_json::json!({ "verdict": verdict, "comparison": comparison }), || {
@@ -83,29 +83,29 @@ impl Compare {
     }
 
     /// Compares a read model with the log up to the read model's last entry.
-    fn compare(&self, live: &View<'_>) -> Result<Comparison, Finding> {
-        let head = live.head().map_err(Finding::unreadable)?;
+    fn compare(&self, live: &View<'_>) -> Result<Comparison, LogFinding> {
+        let head = live.head().map_err(LogFinding::unreadable)?;
         let position = head.position.get();
         let directory = tempfile::tempdir_in(&self.scratch);
-        let directory = directory.map_err(|error| Finding::io(&self.scratch, error))?;
+        let directory = directory.map_err(|error| LogFinding::io(&self.scratch, error))?;
         let path = directory.path().join("read.db");
         let verifier = rebuild(&self.log, &path, head.position)?;
         // Of different logs, every row would differ.
         if verifier.head() != head {
             let message =
                 format!("the read model is at entry {head}, but the log has {}", verifier.head());
-            return Err(Finding::at(Fault::Differs, position, message));
+            return Err(LogFinding::at(Fault::Differs, position, message));
         }
         let mut comparison =
             StateComparison { expected: expected_rows(&verifier), differences: Vec::new() };
-        let fresh = ReadOnly::open(&path).map_err(|error| Finding::io(&path, error))?;
+        let fresh = ReadOnly::open(&path).map_err(|error| LogFinding::io(&path, error))?;
         let compared = fresh.view(|fresh| {
             comparison.check_all(fresh)?;
             let mut differences = comparison.finish();
             let rows = rows::compare(fresh, live, &mut differences)?;
             Ok(Comparison { position, leaf: head.leaf.to_string(), rows, differences })
         });
-        compared.map_err(Finding::unreadable)
+        compared.map_err(LogFinding::unreadable)
     }
 }
 

@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use strongroom_domain::{Digest, Event, Head, RecordedEvent, State, Stream, TextError, Timestamp};
 use strongroom_eventlog::TreeHead;
-use strongroom_replay::{Fault, Finding};
+use strongroom_replay::{Fault, LogFinding};
 use transfer::TransferStory;
 
 #[derive(Args)]
@@ -141,7 +141,7 @@ impl Fact {
 }
 
 impl Explain {
-    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, Finding> {
+    pub(crate) fn run(&self, output: &CommandOutput) -> Result<u8, LogFinding> {
         let explanation = if let Stream::Transfer(id) = self.subject {
             self.explain(TransferStory::new(id))?
         } else {
@@ -154,7 +154,7 @@ impl Explain {
         Ok(0)
     }
 
-    fn explain(&self, mut story: impl Story) -> Result<Explanation, Finding> {
+    fn explain(&self, mut story: impl Story) -> Result<Explanation, LogFinding> {
         let subject = self.subject;
         let mut genesis = None;
         let mut chapters = BTreeMap::<ChapterTitle, Vec<Decision>>::new();
@@ -186,7 +186,7 @@ impl Explain {
             Ok(())
         })?;
         let not_there =
-            || Finding::from_fault(Fault::NotThere, format!("{subject} is not in this log"));
+            || LogFinding::from_fault(Fault::NotThere, format!("{subject} is not in this log"));
         let governance = verifier.governance()?;
         let chapters = chapters
             .into_iter()

@@ -160,11 +160,11 @@ impl Job for OutboxWriter {
         if matches!(wakeup, Wakeup::Entry(_)) { self.items() } else { vec![] }
     }
 
-    async fn step(&self, name: &String, memory: &mut Option<Progress>) -> Result<Next, StepError> {
+    async fn step(&self, name: &String, scratch: &mut Option<Progress>) -> Result<Next, StepError> {
         let Some(endpoint) = self.webhooks.endpoint(name) else { return Ok(Next::Done) };
-        let progress = match memory {
+        let progress = match scratch {
             Some(progress) => progress,
-            None => memory.insert(self.begin(&endpoint).await?),
+            None => scratch.insert(self.begin(&endpoint).await?),
         };
         self.store_delivered(name, progress).await?;
         let from = Position::new(progress.cursor.saturating_add(1)).unwrap_or(Position::FIRST);

@@ -26,20 +26,20 @@ pub fn admit(
 /// Applies a recorded entry, provided that [`admit`] yields the same events. Calls `after_each`
 /// with the state after each event.
 ///
-/// The caller must already have verified the hash chain. After an error, `audited` must be
+/// The caller must already have verified the hash chain. After an error, `verified` must be
 /// discarded.
 pub fn accept(
-    audited: &mut VerifiedState,
+    verified: &mut VerifiedState,
     recorded: &RecordedEntry,
     after_each: impl FnMut(&State, RecordedEvent<'_>),
 ) -> Result<(), Violation> {
-    audited.extend_each(recorded, check_content, after_each)
+    verified.extend_each(recorded, check_content, after_each)
 }
 
 /// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.
 pub struct LogVerifier {
     chain: HashChain,
-    audited: VerifiedState,
+    verified: VerifiedState,
 }
 
 /// Why a [`LogVerifier`] rejected an entry.
@@ -58,7 +58,7 @@ pub enum InvalidEntry {
 
 impl Default for LogVerifier {
     fn default() -> Self {
-        Self { chain: HashChain::start(), audited: VerifiedState::default() }
+        Self { chain: HashChain::start(), verified: VerifiedState::default() }
     }
 }
 
@@ -78,13 +78,13 @@ impl LogVerifier {
     ) -> Result<(RecordedEntry, T), InvalidEntry> {
         let entry = self.chain.extend(entry, payload)?;
         let recorded = RecordedEntry::read(&entry, self.chain.head().leaf, payload)?;
-        let inspected = inspect(self.audited.state(), &recorded, entry.actor);
-        accept(&mut self.audited, &recorded, |_, _| ())?;
+        let inspected = inspect(self.verified.state(), &recorded, entry.actor);
+        accept(&mut self.verified, &recorded, |_, _| ())?;
         Ok((recorded, inspected))
     }
 
     /// Returns the state after the last entry.
     pub fn finish(self) -> VerifiedState {
-        self.audited
+        self.verified
     }
 }

@@ -100,7 +100,11 @@ impl Job for Deadlines {
         }
     }
 
-    async fn step(&self, id: &ProposalId, memory: &mut DeadlineScratch) -> Result<Next, StepError> {
+    async fn step(
+        &self,
+        id: &ProposalId,
+        scratch: &mut DeadlineScratch,
+    ) -> Result<Next, StepError> {
         let now = self.bus.now();
         let is_open = |state: &State| {
             state.proposals.get(id).is_some_and(|proposal| proposal.votes().is_some())
@@ -114,19 +118,19 @@ impl Job for Deadlines {
             tracing::info!(proposal = %id, events = ?outcome.events, "a proposal's deadline passed");
             return Ok(Next::Continue);
         }
-        if memory.opened_at.is_none() {
-            memory.opened_at = self.opened_at(*id).await?;
+        if scratch.opened_at.is_none() {
+            scratch.opened_at = self.opened_at(*id).await?;
         }
-        let Some(opened_at) = memory.opened_at else {
+        let Some(opened_at) = scratch.opened_at else {
             return Ok(Next::Wait(StateReason::new(reasons::awaiting_proposal_entry()).until(now)));
         };
-        let last_reminded = memory.reminded.unwrap_or(self.started);
+        let last_reminded = scratch.reminded.unwrap_or(self.started);
         let period = self.bus.read(|state| period(state, *id, opened_at));
         let period = period.filter(|period| period.to > now);
         let reminders = period.map(|period| reminders(&period)).unwrap_or_default();
         for reminder in due(&reminders, last_reminded, now) {
             (self.send)(reminder)?;
-            memory.reminded = Some(reminder.at);
+            scratch.reminded = Some(reminder.at);
         }
         let reminder = reminders.iter().map(|reminder| reminder.at).find(|at| *at > now);
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();

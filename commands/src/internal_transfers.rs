@@ -92,11 +92,11 @@ impl Job for InternalTransfers {
     async fn step(
         &self,
         wallet: &WalletId,
-        memory: &mut InternalTransferScratch,
+        scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
-        memory.rejected.forget(self.bus.now());
-        let next = self.advance(*wallet, memory).await?;
-        Ok(memory.rejected.explain(next, self.bus.now()))
+        scratch.rejected.forget(self.bus.now());
+        let next = self.advance(*wallet, scratch).await?;
+        Ok(scratch.rejected.explain(next, self.bus.now()))
     }
 }
 
@@ -105,12 +105,12 @@ impl InternalTransfers {
     async fn advance(
         &self,
         wallet: WalletId,
-        memory: &mut InternalTransferScratch,
+        scratch: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
         let mut tx_params = None;
         let command = loop {
-            match self.next(wallet, transfer, memory, tx_params.as_ref())? {
+            match self.next(wallet, transfer, scratch, tx_params.as_ref())? {
                 Step::AskPrice(network) => tx_params = Some(self.nodes.tx_params(network).await?),
                 Step::Done => return Ok(Next::Done),
                 Step::Wait(wait) => return Ok(Next::Wait(wait)),
@@ -118,7 +118,7 @@ impl InternalTransfers {
             }
         };
         if let Command::RequestRefill { .. } = &command {
-            memory.refill = Some(self.bus.now());
+            scratch.refill = Some(self.bus.now());
         }
         // A token's contract may reject the internal transfer. The node tells this before anything is requested.
         if let Command::RequestInternalTransfer(requested) = &command
@@ -131,7 +131,7 @@ impl InternalTransfers {
                 .bus
                 .read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
             let reason = reasons::token_transfer_rejected(asset, &address).with_diagnostic(reason);
-            memory.rejected.add(asset, at, reason, self.bus.now());
+            scratch.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
         }
         match self.bus.record(command).await {
@@ -150,7 +150,7 @@ impl InternalTransfers {
         &self,
         wallet: WalletId,
         transfer: TransferId,
-        memory: &InternalTransferScratch,
+        scratch: &InternalTransferScratch,
         tx_params: Option<&TxParams>,
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
@@ -166,7 +166,7 @@ impl InternalTransfers {
         let fee: Option<Fee<'_>> = if tx_params.is_some() { Some(&fee) } else { None };
         self.bus.read(|state| {
             let active_wallet = active_wallet(state, wallet)?;
-            step(&StepInput { state, wallet, active_wallet, fee, transfer, now, memory })
+            step(&StepInput { state, wallet, active_wallet, fee, transfer, now, scratch })
         })
     }
 }
@@ -182,7 +182,7 @@ struct StepInput<'a> {
     /// The id of the next move, unless it brings gas.
     transfer: TransferId,
     now: Timestamp,
-    memory: &'a InternalTransferScratch,
+    scratch: &'a InternalTransferScratch,
 }
 
 enum Step {
@@ -247,7 +247,7 @@ fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
 /// Decides the next step within a wallet, or to its successor.
 fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, now, .. } = *input;
-    let rejected = &input.memory.rejected;
+    let rejected = &input.scratch.rejected;
     if !may_move(state, from) {
         return Ok(Step::Done);
     }

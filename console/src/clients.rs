@@ -73,8 +73,8 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 
 fn totals(context: &PageContext) -> AllClients {
     let owed: Vec<(Asset, Amount)> = context.state(|state| {
-        let claims = state.claimed.iter().filter(|(_, claim)| !claim.total.is_zero());
-        claims.map(|(asset, claim)| (*asset, claim.total)).collect()
+        let claims = state.claimed.iter().filter(|(_, account)| !account.total.is_zero());
+        claims.map(|(asset, account)| (*asset, account.total)).collect()
     });
     AllClients {
         count: context.state(|state| state.account_holders.len()),

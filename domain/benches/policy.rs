@@ -163,7 +163,7 @@ impl TestTransfer {
             at: self.at,
             priced: None,
             refills: None,
-            facts: PolicyContext {
+            context: PolicyContext {
                 groups: &self.groups,
                 destinations_since: &self.since,
                 usage: &self.usage,

@@ -42,7 +42,7 @@ pub struct Verdict {
 #[derive(Clone, Debug)]
 pub struct Verifier {
     chain: ChainVerifier,
-    audited: VerifiedState,
+    verified: VerifiedState,
     books: Books,
     nonces: Nonces,
     enclave_proofs: usize,
@@ -52,7 +52,7 @@ impl Verifier {
     pub fn new(expected: Expected) -> Self {
         Self {
             chain: ChainVerifier::new(expected),
-            audited: VerifiedState::default(),
+            verified: VerifiedState::default(),
             books: Books::default(),
             nonces: Nonces::default(),
             enclave_proofs: 0,
@@ -71,7 +71,7 @@ impl Verifier {
 
     /// The state after the entries so far.
     pub const fn state(&self) -> &State {
-        self.audited.state()
+        self.verified.state()
     }
 
     pub fn governance(&self) -> Result<&ActiveGovernance, LogFinding> {
@@ -103,7 +103,7 @@ impl Verifier {
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();
         let extended =
-            strongroom_chains::accept(&mut self.audited, recorded, |state, recorded_event| {
+            strongroom_chains::accept(&mut self.verified, recorded, |state, recorded_event| {
                 if checked.is_ok() {
                     let booked = self.books.book_and_check(state, recorded_event);
                     checked = booked.and_then(|()| transactions::check(state, recorded_event));
@@ -113,7 +113,7 @@ impl Verifier {
         // Nothing was checked if a rule forbids the entry, so this is the first fault.
         checked?;
         extended.map_err(|violation| LogFinding::from_violation(&violation, self.state()))?;
-        self.books.check_clearing(self.audited.state(), recorded.head.position.get())?;
+        self.books.check_clearing(self.verified.state(), recorded.head.position.get())?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
         }

@@ -34,9 +34,9 @@ pub use crate::pinned::TrustAnchor;
 use crate::{
     BoxError,
     arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
-    evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
     pinned::{check_genesis, check_rollback},
+    required_positions::RequiredPositions,
     roots::Roots,
     witness_progress::WitnessProgress,
 };
@@ -84,8 +84,10 @@ pub struct JournalState {
 /// The state derived from the entries so far, which is exactly the content of a snapshot.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ReplayedState {
-    audited: VerifiedState,
-    evidence: RequiredPositions,
+    #[serde(rename = "audited")]
+    verified: VerifiedState,
+    #[serde(rename = "evidence")]
+    required_positions: RequiredPositions,
     arrivals: Arrivals,
 }
 
@@ -153,7 +155,7 @@ impl Follower {
         // Time locks can count from an entry's arrival. Load the journal's times first; otherwise
         // every entry in the copy would appear to arrive now, and its time lock would restart.
         replayed.arrivals = replayed.arrivals.merge_journal(arrivals);
-        let snapshot_head = replayed.audited.head();
+        let snapshot_head = replayed.verified.head();
         let mut roots = Roots::default();
         // The copy's entry at the snapshot's position. A mismatch means the snapshot is of another
         // log.
@@ -233,22 +235,22 @@ impl Follower {
     }
 
     /// Returns the verified state. Fails if the follower has halted.
-    pub fn audited(&self) -> Result<&VerifiedState, FollowError> {
+    pub fn verified(&self) -> Result<&VerifiedState, FollowError> {
         self.check_running()?;
-        Ok(&self.replayed.audited)
+        Ok(&self.replayed.verified)
     }
 
     /// Returns the position and hash of the last verified entry.
     pub const fn head(&self) -> Head {
-        self.replayed.audited.head()
+        self.replayed.verified.head()
     }
 
     /// Returns whether `signed` is the log key's signature of the current head, under the log's
     /// current name. The name changes with each rollback.
     pub fn ends_with(&self, signed: &SignedHead) -> bool {
-        let Ok(audited) = self.audited() else { return false };
+        let Ok(verified) = self.verified() else { return false };
         signed.head == self.head()
-            && audited.state().governance.in_force().is_ok_and(|governance| {
+            && verified.state().governance.in_force().is_ok_and(|governance| {
                 signed.name_number == governance.rollbacks && signed.is_valid_under(governance)
             })
     }
@@ -372,8 +374,8 @@ impl Follower {
     }
 
     /// Returns the log positions that must be witnessed before each kind of request is served.
-    pub const fn evidence(&self) -> &RequiredPositions {
-        &self.replayed.evidence
+    pub const fn required_positions(&self) -> &RequiredPositions {
+        &self.replayed.required_positions
     }
 
     /// Records the cosignatures of a checkpoint that the caller has matched against this log.
@@ -386,7 +388,7 @@ impl Follower {
         self.check_running()?;
         self.witness_progress.note(checkpoint.head().size, checkpoint.cosigners(), now);
         // An overlap of 1 is a majority: any two majorities have a witness in common.
-        let majority = self.replayed.audited.state().governance.in_force()?.cosignatures(1);
+        let majority = self.replayed.verified.state().governance.in_force()?.cosignatures(1);
         Ok(self.witness_progress.size(majority))
     }
 
@@ -396,7 +398,7 @@ impl Follower {
     /// of the key, or 1 if no key is used. Two diverging logs can both collect enough cosignatures
     /// only if that many witnesses equivocate.
     pub fn require_cosigned(&self, position: u64, overlap: u16) -> Result<(), Refusal> {
-        let governance = self.replayed.audited.state().governance.in_force()?;
+        let governance = self.replayed.verified.state().governance.in_force()?;
         self.witness_progress.require_witnesses(position, governance.cosignatures(overlap))
     }
 
@@ -408,7 +410,7 @@ impl Follower {
         overlap: u16,
         now: Timestamp,
     ) -> Result<(), Refusal> {
-        let governance = self.replayed.audited.state().governance.in_force()?;
+        let governance = self.replayed.verified.state().governance.in_force()?;
         // An air-gapped signer receives cosignatures only during offline sessions.
         let max_age_s = if governance.is_offline(self.pinned.signer) {
             governance.policy.offline_sessions().max_age_s
@@ -480,14 +482,14 @@ impl ReplayedState {
         this_signer: SignerId,
         arrived_at: Timestamp,
     ) -> Result<(), Violation> {
-        let Self { audited, evidence, arrivals } = self;
+        let Self { verified, required_positions, arrivals } = self;
         let note = |state: &State, event: RecordedEvent<'_>| {
-            evidence.note(event, state);
+            required_positions.note(event, state);
             arrivals.note(event, state, this_signer, arrived_at);
         };
         match trust {
-            Trust::Nothing => accept(audited, recorded, note),
-            Trust::Content => audited.extend_each(recorded, |_, _, _, _| Ok(()), note),
+            Trust::Nothing => accept(verified, recorded, note),
+            Trust::Content => verified.extend_each(recorded, |_, _, _, _| Ok(()), note),
         }
     }
 }

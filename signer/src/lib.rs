@@ -60,7 +60,6 @@ pub mod cosigner;
 #[cfg(feature = "threshold-ecdsa")]
 pub mod dkls;
 pub mod enclave;
-pub mod evidence;
 pub mod follower;
 pub mod frost;
 pub mod handlers;
@@ -70,6 +69,7 @@ pub mod log_copy;
 pub mod offline;
 pub mod own_address;
 pub mod pinned;
+pub mod required_positions;
 pub mod rollback;
 pub mod roots;
 pub mod sealing;

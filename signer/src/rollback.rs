@@ -103,15 +103,15 @@ fn check_certificate(
     certificate: &LogRolledBack,
 ) -> Result<(), RollbackError> {
     let rollback = &certificate.rollback;
-    let mut audited = VerifiedState::default();
+    let mut verified = VerifiedState::default();
     let mut content = CopyContent::default();
     let mut first = None;
     LogCopy::open(copy, acknowledged, |entry, leaf, payload| {
         let recorded = read(entry, payload, leaf)?;
-        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())?;
+        strongroom_chains::accept(&mut verified, &recorded, |_, _| ())?;
         first.get_or_insert(recorded.head.leaf);
         if recorded.head == rollback.from {
-            content.governance = audited.state().governance.in_force().ok().cloned();
+            content.governance = verified.state().governance.in_force().ok().cloned();
         }
         if recorded.head.position == rollback.abandoned.position {
             content.abandoned = Some(recorded.head);

@@ -77,7 +77,7 @@ impl Application {
 
     /// Returns what the connected signers say about their hosts.
     pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerStats> {
-        self.0.parts.signers.figures()
+        self.0.parts.signers.stats()
     }
 
     /// In Prometheus's text format 0.0.4.
@@ -163,12 +163,12 @@ impl Application {
         let head = self.bus().log().head().position.get();
         let behind = positions.iter().map(|(signer, at)| (name(signer), head.saturating_sub(*at)));
         text.by_label("strongroom_signer_entries_behind", "signer", behind);
-        let figures = signers.figures();
-        let versions = figures.iter().map(|(signer, SignerStats { version, .. })| {
+        let stats = signers.stats();
+        let versions = stats.iter().map(|(signer, SignerStats { version, .. })| {
             (format!("{{{},{}}}", label("signer", name(signer)), label("version", version)), 1)
         });
         text.family("strongroom_signer_info", versions);
-        let free = figures.iter().filter_map(|(signer, own)| Some((name(signer), own.free_bytes?)));
+        let free = stats.iter().filter_map(|(signer, own)| Some((name(signer), own.free_bytes?)));
         text.by_label("strongroom_signer_disk_free_bytes", "signer", free);
     }
 

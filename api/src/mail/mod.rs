@@ -111,7 +111,7 @@ impl Job for Mailer {
     }
 
     /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
-    async fn step(&self, id: &UserId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
+    async fn step(&self, id: &UserId, scratch: &mut Option<LastMail>) -> Result<Next, StepError> {
         // Auto-approvers, and users who have left, get no mail.
         let user = self.bus.read(|state| state.governance.in_force().ok()?.users.get(id).cloned());
         let Some(user) = user.filter(|user| !user.auto_approver) else { return Ok(Next::Done) };
@@ -121,10 +121,10 @@ impl Job for Mailer {
         let contact = names::contacts(&self.state).await?.remove(id);
         let Some(address) = contact.and_then(|contact| contact.email) else { return Ok(idle) };
         let key = format!("mail/{id}");
-        if memory.is_none() {
-            *memory = self.state.get::<LastMail>(&key).await?.map(|loaded| loaded.value);
+        if scratch.is_none() {
+            *scratch = self.state.get::<LastMail>(&key).await?.map(|loaded| loaded.value);
         }
-        let last_mail = memory.get_or_insert_default();
+        let last_mail = scratch.get_or_insert_default();
         // The pause turns many requests in a row into one message.
         if last_mail.sent_at.is_some_and(|at| now < at.plus_seconds(self.config.pause_s)) {
             return Ok(idle);

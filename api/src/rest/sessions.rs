@@ -190,12 +190,12 @@ impl SignInState {
     request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
 async fn begin_passkey(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
-    let SignInName { name } = entrance.read_unauthenticated(from, request).await?;
-    Ok(Json(entrance.sign_in.begin_passkey(&name).await?))
+    let SignInName { name } = sign_in_state.read_unauthenticated(from, request).await?;
+    Ok(Json(sign_in_state.sign_in.begin_passkey(&name).await?))
 }
 
 /// Signs in with a passkey.
@@ -203,14 +203,15 @@ async fn begin_passkey(
     request_body = PasskeyResponse,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn finish_passkey(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let PasskeyResponse { ceremony, credential } =
-        entrance.read_unauthenticated(from, request).await?;
-    Ok(entrance
-        .session_response(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
+        sign_in_state.read_unauthenticated(from, request).await?;
+    Ok(sign_in_state.session_response(
+        &sign_in_state.sign_in.finish_passkey(&ceremony, &credential, from.0).await?,
+    ))
 }
 
 /// Signs in with an invitation.
@@ -220,14 +221,14 @@ async fn finish_passkey(
     request_body = InvitationSignIn,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn sign_in_by_invitation(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let InvitationSignIn { invitation } = entrance.read_unauthenticated(from, request).await?;
+    let InvitationSignIn { invitation } = sign_in_state.read_unauthenticated(from, request).await?;
     let invitation = SecretText::new(invitation);
-    Ok(entrance
-        .session_response(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
+    Ok(sign_in_state
+        .session_response(&sign_in_state.sign_in.by_invitation(invitation.expose(), from.0).await?))
 }
 
 /// Signs in with a recovery code.
@@ -237,14 +238,15 @@ async fn sign_in_by_invitation(
     request_body = RecoveryCodeSignIn,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn sign_in_by_recovery_code(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let RecoveryCodeSignIn { name, recovery_code } =
-        entrance.read_unauthenticated(from, request).await?;
-    Ok(entrance
-        .session_response(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
+        sign_in_state.read_unauthenticated(from, request).await?;
+    Ok(sign_in_state.session_response(
+        &sign_in_state.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?,
+    ))
 }
 
 /// Returns the caller's session.
@@ -258,12 +260,12 @@ async fn session(current: CurrentSession) -> Json<SessionView> {
 #[utoipa::path(delete, path = "/api/v1/session", tag = "sign-in",
     responses((status = 204, description = "The session has ended.")))]
 async fn sign_out(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
     let Session { user, id, .. } = current.session;
-    entrance.sign_in.end_sessions(user, |session| session.id == id).await?;
-    Ok(entrance.without_cookie())
+    sign_in_state.sign_in.end_sessions(user, |session| session.id == id).await?;
+    Ok(sign_in_state.without_cookie())
 }
 
 /// Begins to prove again who the caller is.
@@ -272,10 +274,10 @@ async fn sign_out(
 #[utoipa::path(post, path = "/api/v1/session/step-up", tag = "sign-in",
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
 async fn begin_step_up(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
-    Ok(Json(entrance.sign_in.begin_step_up(&current).await?))
+    Ok(Json(sign_in_state.sign_in.begin_step_up(&current).await?))
 }
 
 /// Proves again who the caller is.
@@ -283,14 +285,14 @@ async fn begin_step_up(
     request_body = PasskeyResponse,
     responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
 async fn finish_step_up(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let PasskeyResponse { ceremony, credential } = json(request).await?;
-    let sign_in = &entrance.sign_in;
-    Ok(entrance
+    let sign_in = &sign_in_state.sign_in;
+    Ok(sign_in_state
         .session_response(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
 }
 
@@ -298,10 +300,10 @@ async fn finish_step_up(
 #[utoipa::path(get, path = "/api/v1/sessions", tag = "sign-in",
     responses((status = 200, description = "The sessions.", body = SessionList)))]
 async fn sessions(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
-    let sessions = entrance.sign_in.sessions(current.session.user).await?;
+    let sessions = sign_in_state.sign_in.sessions(current.session.user).await?;
     let items = sessions.iter().map(|session| SessionView::new(session, None)).collect();
     Ok(Json(SessionList { items }))
 }
@@ -310,13 +312,13 @@ async fn sessions(
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "sign-in",
     responses((status = 204, description = "All sessions have ended.")))]
 async fn sign_out_everywhere(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
     let user = current.session.user;
-    let ended = entrance.sign_in.end_sessions(user, |_| true).await?;
+    let ended = sign_in_state.sign_in.end_sessions(user, |_| true).await?;
     tracing::info!(%user, ended, "signed out everywhere");
-    Ok(entrance.without_cookie())
+    Ok(sign_in_state.without_cookie())
 }
 
 /// Ends one session of the caller.
@@ -324,12 +326,12 @@ async fn sign_out_everywhere(
     params(("id" = String, Path, description = "The session's id.")),
     responses((status = 204, description = "The session has ended.")))]
 async fn end_session(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
     let user = current.session.user;
-    let ended = entrance.sign_in.end_sessions(user, |session| session.id == id).await?;
+    let ended = sign_in_state.sign_in.end_sessions(user, |session| session.id == id).await?;
     if ended > 0 {
         return Ok(StatusCode::NO_CONTENT);
     }
@@ -340,24 +342,24 @@ async fn end_session(
 #[utoipa::path(post, path = "/api/v1/passkeys", tag = "sign-in",
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
 async fn begin_new_passkey(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
-    Ok(Json(entrance.sign_in.begin_adding_passkey(&current).await?))
+    Ok(Json(sign_in_state.sign_in.begin_adding_passkey(&current).await?))
 }
 
 /// Adds another passkey for the caller, who can sign in with it from now on.
 #[utoipa::path(post, path = "/api/v1/passkeys/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
 async fn finish_new_passkey(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let NewPasskey { ceremony, credential } = json(request).await?;
-    let sign_in = &entrance.sign_in;
-    Ok(entrance.session_response(
+    let sign_in = &sign_in_state.sign_in;
+    Ok(sign_in_state.session_response(
         &sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?,
     ))
 }
@@ -366,10 +368,10 @@ async fn finish_new_passkey(
 #[utoipa::path(post, path = "/api/v1/recovery-codes", tag = "sign-in",
     responses((status = 200, description = "The codes.", body = RecoveryCodes)))]
 async fn new_recovery_codes(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<RecoveryCodes>, Problem> {
-    let recovery_codes = entrance.sign_in.new_recovery_codes(&current).await?;
+    let recovery_codes = sign_in_state.sign_in.new_recovery_codes(&current).await?;
     Ok(Json(RecoveryCodes { recovery_codes }))
 }
 
@@ -386,12 +388,12 @@ struct EnrolledSession {
 #[utoipa::path(post, path = "/api/v1/enrollment", tag = "sign-in", request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
 async fn begin_enrollment(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
     request: Request,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
     let SignInName { name } = json(request).await?;
-    Ok(Json(entrance.sign_in.begin_enrollment(&current, &name).await?))
+    Ok(Json(sign_in_state.sign_in.begin_enrollment(&current, &name).await?))
 }
 
 /// Saves the first passkey of an invited user.
@@ -400,15 +402,15 @@ async fn begin_enrollment(
 #[utoipa::path(post, path = "/api/v1/enrollment/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The new session.", body = EnrolledSession)))]
 async fn finish_enrollment(
-    State(entrance): State<SignInState>,
+    State(sign_in_state): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let NewPasskey { ceremony, credential } = json(request).await?;
-    let sign_in = &entrance.sign_in;
+    let sign_in = &sign_in_state.sign_in;
     let enrolled = sign_in.finish_enrollment(&current, &ceremony, &credential, from.0).await?;
     let session = SessionView::fresh(&enrolled.signed_in);
-    let welcome = EnrolledSession { session, recovery_codes: enrolled.recovery_codes };
-    Ok(entrance.with_cookie(&enrolled.signed_in, welcome))
+    let enrolled_session = EnrolledSession { session, recovery_codes: enrolled.recovery_codes };
+    Ok(sign_in_state.with_cookie(&enrolled.signed_in, enrolled_session))
 }

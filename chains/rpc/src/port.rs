@@ -191,11 +191,14 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// Returns the balances or UTXOs in `scope`, or `None` while the node is busy with another
     /// scan. Can take hours.
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>>;
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>>;
 
     /// Returns those of `outpoints` that are currently unspent, on nodes that can't search by
-    /// address, such as btcd. All other nodes return `None`, because [`Self::holdings`] is more
-    /// complete.
+    /// address, such as btcd. All other nodes return `None`, because [`Self::on_chain_balances`] is
+    /// more complete.
     fn look_up<'a>(
         &'a self,
         _outpoints: &'a [OutPoint],
@@ -203,14 +206,14 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Returns the progress of [`Self::holdings`] or [`Self::look_up`] in percent. Must be `None`
-    /// only if the node itself reports that no scan is running, because the caller then soon stops
-    /// waiting for the result.
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>>;
+    /// Returns the progress of [`Self::on_chain_balances`] or [`Self::look_up`] in percent. Must be
+    /// `None` only if the node itself reports that no scan is running, because the caller then soon
+    /// stops waiting for the result.
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>>;
 }
 
-/// The addresses and assets whose funds [`ChainNode::holdings`] reads. The native asset is always
-/// included.
+/// The addresses and assets whose funds [`ChainNode::on_chain_balances`] reads. The native asset is
+/// always included.
 #[derive(Clone, Copy)]
 pub struct ScanScope<'a> {
     /// The addresses to scan.

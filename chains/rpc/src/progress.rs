@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::port::NodeFuture;
 
-/// The value behind [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
+/// The value behind [`ChainNode::balances_progress`](crate::ChainNode::balances_progress).
 #[derive(Debug, Default)]
 pub(crate) struct ScanProgress {
     percent: AtomicU8,

@@ -313,8 +313,8 @@ async fn an_unreadable_token_balance_affects_only_that_token() {
         let (asset, tokens) = admitted(asset, id);
         let node = connect(asset.network(), serve(responses).await).unwrap();
         let own = [own.parse().unwrap()];
-        let holdings = node
-            .holdings(ScanScope {
+        let on_chain_balances = node
+            .on_chain_balances(ScanScope {
                 addresses: &own,
                 tokens: &tokens,
                 items: &NftCandidates::new(),
@@ -323,10 +323,10 @@ async fn an_unreadable_token_balance_affects_only_that_token() {
             .await
             .unwrap()
             .unwrap();
-        let held: Vec<_> = holdings.held.iter().map(|held| held.amount.units()).collect();
+        let held: Vec<_> = on_chain_balances.held.iter().map(|held| held.amount.units()).collect();
         assert_eq!(held, [9, expected.unwrap_or_default()], "{asset}");
         assert_eq!(
-            holdings.unreadable.contains(&asset),
+            on_chain_balances.unreadable.contains(&asset),
             expected.is_none(),
             "{asset}: {expected:?}"
         );
@@ -343,9 +343,9 @@ async fn a_scan_of_balances_reports_its_progress() {
         (Network::STARKNET, starknet_address.as_str(), starknet_balances(Value::Null)),
     ] {
         let node = connect(network, serve(responses).await).unwrap();
-        assert_eq!(node.holdings_progress().await, Ok(Some(0)), "{network}");
+        assert_eq!(node.balances_progress().await, Ok(Some(0)), "{network}");
         let addresses: Vec<Address> = vec![address.parse().unwrap(); 4];
-        node.holdings(ScanScope {
+        node.on_chain_balances(ScanScope {
             addresses: &addresses,
             tokens: &Tokens::default(),
             items: &NftCandidates::new(),
@@ -355,7 +355,7 @@ async fn a_scan_of_balances_reports_its_progress() {
         .unwrap()
         .unwrap();
         // Three of the four addresses were done when the client queried the last one.
-        assert_eq!(node.holdings_progress().await, Ok(Some(75)), "{network}");
+        assert_eq!(node.balances_progress().await, Ok(Some(75)), "{network}");
     }
 }
 

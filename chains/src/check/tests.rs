@@ -359,11 +359,11 @@ impl ApprovedWithdrawal {
 
     /// Runs the signers' checks on the current attempt.
     fn check(&self) -> Result<CheckedTx, Refusal> {
-        check(&self.case(), NOW)
+        check(&self.context(), NOW)
     }
 
     /// Returns the view of the transfer that [`check`] takes.
-    fn case(&self) -> TransferContext<'_> {
+    fn context(&self) -> TransferContext<'_> {
         let attempts = self.transfer.attempts().unwrap();
         TransferContext {
             attempts,
@@ -628,13 +628,13 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
             Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
         let attempts = withdrawal.transfer.attempts().unwrap();
         let max_cancellation_fee = Amount::ZERO;
-        let case = TransferContext {
+        let context = TransferContext {
             attempts,
             wallet: withdrawal.wallet_context(),
             receiver,
             max_cancellation_fee,
         };
-        refused(check(&case, NOW), ErrorCode::SignerAddress);
+        refused(check(&context, NOW), ErrorCode::SignerAddress);
     }
 }
 
@@ -814,11 +814,11 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let own = withdrawal.judge(payment.clone()).unwrap();
     let hash = own.sign[0].hash().unwrap();
     assert_eq!(own.sign[0].path, None);
-    withdrawal.case().assemble(&[sign(hash)]).unwrap();
+    withdrawal.context().assemble(&[sign(hash)]).unwrap();
     let clients = withdrawal.judge_internal_transfer(client, payment).unwrap();
     assert_eq!(clients.sign[0].path, Some(client.into()));
     assert!(
-        withdrawal.case().assemble(&[sign(hash)]).is_err(),
+        withdrawal.context().assemble(&[sign(hash)]).is_err(),
         "the root key must not sign for a deposit address"
     );
 }
@@ -884,14 +884,14 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
         let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
         let first = pay(&withdrawal, 1);
         withdrawal.judge(first).unwrap();
-        assert_eq!(withdrawal.case().next_at(), Ok(Some(hours(1).plus_seconds(600))));
+        assert_eq!(withdrawal.context().next_at(), Ok(Some(hours(1).plus_seconds(600))));
         if is_signed {
             withdrawal.sign();
         }
         let second = withdrawal.attempt(pay(&withdrawal, 5));
         withdrawal.record(second);
         let after = |seconds| {
-            let result = check(&withdrawal.case(), hours(1).plus_seconds(seconds));
+            let result = check(&withdrawal.context(), hours(1).plus_seconds(seconds));
             result.map(drop).map_err(|refusal| refusal.code)
         };
         assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
@@ -937,7 +937,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
             withdrawal.sign();
             let attempt = withdrawal.attempt(second.clone());
             withdrawal.record(attempt);
-            assert_eq!(check(&withdrawal.case(), later).is_ok(), is_allowed, "{network}");
+            assert_eq!(check(&withdrawal.context(), later).is_ok(), is_allowed, "{network}");
         }
     }
 }
@@ -1026,17 +1026,17 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     let attempts = withdrawal.transfer.attempts().unwrap();
     let max_cancellation_fee = sats(3 * MAX_FEE);
-    let case = TransferContext {
+    let context = TransferContext {
         attempts,
         wallet: withdrawal.wallet_context(),
         receiver: None,
         max_cancellation_fee,
     };
-    let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
+    let hash = check(&context, NOW).unwrap().sign[0].hash().unwrap();
     // Lowering the policy's limit doesn't invalidate an attempt that is already signed.
-    let signed = case.assemble(&[sign(hash)]).unwrap();
+    let signed = context.assemble(&[sign(hash)]).unwrap();
     withdrawal.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
-    check_attempt(&withdrawal.case(), 2, NOW).unwrap();
+    check_attempt(&withdrawal.context(), 2, NOW).unwrap();
 }
 
 /// A CPFP child and its parent also share the max fee.
@@ -1136,7 +1136,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let hash = withdrawal.judge(payment).unwrap().sign[0].hash().unwrap();
         let honest = sign(hash);
-        assert!(withdrawal.case().assemble(&[honest]).is_ok(), "{network}");
+        assert!(withdrawal.context().assemble(&[honest]).is_ok(), "{network}");
         let (r, s) = Signature::from_slice(&honest).unwrap().split_scalars();
         let high = Signature::from_scalars(r, -s).unwrap().to_bytes().into();
         let third_party = SigningKey::from_slice(&[2; 32]).unwrap();
@@ -1144,7 +1144,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
         let third_party_signature =
             third_party_signature.normalize_s().unwrap_or(third_party_signature).to_bytes().into();
         for wrong in [high, third_party_signature, sign([7; 32])] {
-            assert!(withdrawal.case().assemble(&[wrong]).is_err(), "{network}");
+            assert!(withdrawal.context().assemble(&[wrong]).is_err(), "{network}");
         }
     }
 }
@@ -1153,7 +1153,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
 fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let complete = |withdrawal: &ApprovedWithdrawal, attempt| {
-        check_attempt(&withdrawal.case(), attempt, NOW).map_err(|refusal| refusal.code)
+        check_attempt(&withdrawal.context(), attempt, NOW).map_err(|refusal| refusal.code)
     };
     let twice = Intent { amount: sats(2 * PAID), ..withdrawal.intent.clone() };
     // In the second case, the transaction is validly signed but pays twice the approved amount.
@@ -1166,7 +1166,8 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
             .decode(&withdrawal.wallet_context(), &payment)
             .unwrap();
         drop(withdrawal.judge(payment));
-        let signed = withdrawal.case().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
+        let signed =
+            withdrawal.context().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
         let signed = AttemptSigned { attempt: 1, raw: signed.raw, transaction: signed.id };
         let before = withdrawal.transfer.clone();
         withdrawal.record(signed.clone());
@@ -1198,8 +1199,9 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let first = output(0);
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
-    let judge =
-        |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.code);
+    let judge = |utxos: &[Utxo]| {
+        check_change(&withdrawal.context(), 1, utxos).map_err(|refusal| refusal.code)
+    };
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(
         judge(&[]),
@@ -1215,7 +1217,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     ] {
         assert_eq!(judge(&[change.clone(), invented]), Err(ErrorCode::SignerIntentMismatch));
     }
-    let unsigned = check_change(&withdrawal.case(), 2, &[change]);
+    let unsigned = check_change(&withdrawal.context(), 2, &[change]);
     assert_eq!(unsigned.unwrap_err().code, ErrorCode::SignerIntentMismatch);
 }
 
@@ -1237,9 +1239,9 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     });
     let receiver =
         Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
-    let case = TransferContext { receiver, ..withdrawal.case() };
-    let signed = case.attempts.signed.as_ref().unwrap();
-    let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.code);
+    let context = TransferContext { receiver, ..withdrawal.context() };
+    let signed = context.attempts.signed.as_ref().unwrap();
+    let judge = |vout| check_arrival(&context, signed, vout).map_err(|refusal| refusal.code);
     assert_eq!(outputs.len(), 2);
     for (vout, output) in (0..).zip(&outputs) {
         let pays_receiver = output.value.to_sat() == PAID;

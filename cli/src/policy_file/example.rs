@@ -213,7 +213,7 @@ impl Example {
         )]);
         let prices = self.prices(policy, &ago)?;
         let usage = self.usage(&intent, &ago, places(&policy.tokens, self.asset)?)?;
-        let case = PolicyInput {
+        let input = PolicyInput {
             intent: &intent,
             initiator: self.initiator(),
             client: self.client(),
@@ -223,7 +223,7 @@ impl Example {
             // The newest price counts, and users ask for the transfer, not the server.
             priced: None,
             refills: None,
-            facts: PolicyContext {
+            context: PolicyContext {
                 groups,
                 destinations_since: &since,
                 usage: &usage,
@@ -233,7 +233,7 @@ impl Example {
                 wallets: &BTreeMap::new(),
             },
         };
-        Ok(policy.evaluate(&case))
+        Ok(policy.evaluate(&input))
     }
 
     fn initiator(&self) -> UserId {

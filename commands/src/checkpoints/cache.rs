@@ -94,10 +94,10 @@ impl CheckpointCache {
     pub(super) fn save(
         &self,
         earlier: &[Arc<CosignedCheckpoint>],
-        keeper: &dyn CheckpointStore,
+        store: &dyn CheckpointStore,
     ) -> Result<(), PortError> {
         let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
-        keeper.keep_earlier(&texts)?;
+        store.keep_earlier(&texts)?;
         let last_time = earlier.last().map(|checkpoint| checkpoint.since);
         *self.0.saved.lock().unwrap_or_else(PoisonError::into_inner) = last_time;
         Ok(())

@@ -69,7 +69,7 @@ pub struct CheckpointParts {
     /// All configured witnesses. Only those that the governance configuration names are asked.
     pub witnesses: Vec<Arc<dyn Witness>>,
     pub signer: Arc<dyn CheckpointSigner>,
-    pub keeper: Arc<dyn CheckpointStore>,
+    pub store: Arc<dyn CheckpointStore>,
     pub settings: CheckpointSettings,
 }
 
@@ -98,7 +98,7 @@ struct Shared {
     on_disk: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
     witnesses: Vec<TrackedWitness>,
     signer: Arc<dyn CheckpointSigner>,
-    keeper: Arc<dyn CheckpointStore>,
+    store: Arc<dyn CheckpointStore>,
     settings: CheckpointSettings,
     /// The highest position that a caller waits for.
     wanted_position: AtomicU64,
@@ -114,7 +114,7 @@ struct Shared {
 
 impl Checkpoints {
     pub fn start(parts: CheckpointParts, worker: &mut Worker) -> Self {
-        let CheckpointParts { bus, checkpoint_cache, witnesses, signer, keeper, settings } = parts;
+        let CheckpointParts { bus, checkpoint_cache, witnesses, signer, store, settings } = parts;
         let (requests, requested) = mpsc::unbounded_channel();
         let shared = Arc::new(Shared {
             on_disk: watch::Sender::new(checkpoint_cache.newest()),
@@ -122,7 +122,7 @@ impl Checkpoints {
             checkpoint_cache,
             witnesses: witnesses.into_iter().map(TrackedWitness::new).collect(),
             signer,
-            keeper,
+            store,
             settings,
             wanted_position: AtomicU64::new(0),
             waiting_callers: AtomicUsize::new(0),

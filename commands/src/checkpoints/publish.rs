@@ -2,7 +2,7 @@
 //! begins for new entries, for callers that need newer cosignatures, and every minute while a witness is silent.
 //! Otherwise an idle log has none. Callers that begin to wait during a round share the next one.
 //!
-//! A round posts its checkpoint in the `checkpoint_cache`, which is in memory and from which signers get it. Then the `keeper`
+//! A round posts its checkpoint in the `checkpoint_cache`, which is in memory and from which signers get it. Then the `store`
 //! writes it to disk, and `on_disk` shows it to outsiders. The keeper also writes some *earlier* checkpoints, which
 //! prove to a signer that was away how old the entries are that it missed (see `history`).
 
@@ -151,9 +151,9 @@ impl Publisher {
         let Some(newest) = checkpoint_cache.newest() else { return Ok(Next::Done) };
         // More cosignatures of the same head needn't survive a restart.
         let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
-        let keeper = Arc::clone(&self.0.keeper);
+        let store = Arc::clone(&self.0.store);
         let checkpoint = Arc::clone(&newest);
-        if !is_saved && let Err(reason) = blocking(move || keeper.keep(&checkpoint.text)).await {
+        if !is_saved && let Err(reason) = blocking(move || store.keep(&checkpoint.text)).await {
             let reason = reasons::checkpoint_write_failed().with_diagnostic(reason);
             health.set_write_error(Some(reason.clone()));
             return Err(StepError::Unavailable(reason));
@@ -163,7 +163,7 @@ impl Publisher {
         let shared = Arc::clone(&self.0);
         if let Some(earlier) = checkpoint_cache.unsaved()
             && let Err(reason) =
-                blocking(move || shared.checkpoint_cache.save(&earlier, &*shared.keeper)).await
+                blocking(move || shared.checkpoint_cache.save(&earlier, &*shared.store)).await
         {
             tracing::warn!(%reason, "earlier checkpoints can't be written");
         }

@@ -87,7 +87,7 @@ pub struct Blocks {
 }
 
 /// What the job remembers of a network's chain.
-pub struct ChainMemory {
+pub struct ChainScratch {
     index: AddressIndex,
     /// The last blocks that were read.
     block_history: BlockHistory,
@@ -107,7 +107,7 @@ impl Job for Blocks {
     /// Enough for a batch of blocks from a slow node, whose client limits the time of each call.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Network;
-    type Scratch = Option<ChainMemory>;
+    type Scratch = Option<ChainScratch>;
 
     fn items(&self) -> Vec<Network> {
         self.nodes.networks()
@@ -120,12 +120,12 @@ impl Job for Blocks {
     async fn step(
         &self,
         network: &Network,
-        memory: &mut Option<ChainMemory>,
+        scratch: &mut Option<ChainScratch>,
     ) -> Result<Next, StepError> {
         let Some(node) = self.nodes.node(*network) else { return Ok(Next::Done) };
         let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
         // No network is ever set aside, because a human may repair the node at any time.
-        match reader.step(memory).await {
+        match reader.step(scratch).await {
             Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
             result => result,
         }
@@ -179,7 +179,7 @@ fn chain_changed() -> StepError {
 }
 
 impl Reader<'_> {
-    async fn step(&self, memory: &mut Option<ChainMemory>) -> Result<Next, StepError> {
+    async fn step(&self, scratch: &mut Option<ChainScratch>) -> Result<Next, StepError> {
         let Blocks { bus, nodes, worker, interval, .. } = self.blocks;
         let tip = match self.node.tip().await {
             Err(error @ NodeError::WrongChain { .. }) => {
@@ -191,31 +191,31 @@ impl Reader<'_> {
             }
             tip => tip?,
         };
-        let memory = match memory {
-            Some(memory) => memory,
-            None => memory.insert(self.restore_memory().await?),
+        let scratch = match scratch {
+            Some(scratch) => scratch,
+            None => scratch.insert(self.restore_memory().await?),
         };
-        if memory.next_rescan_poll <= Instant::now() {
-            memory.next_rescan_poll = Instant::now() + RESCAN_POLL_INTERVAL;
+        if scratch.next_rescan_poll <= Instant::now() {
+            scratch.next_rescan_poll = Instant::now() + RESCAN_POLL_INTERVAL;
             // New deposits don't wait for a rescan that can't start.
-            if let Err(error) = self.start_requested_rescan(memory).await {
+            if let Err(error) = self.start_requested_rescan(scratch).await {
                 tracing::warn!(network = %self.network, %error, "can't check for or start a rescan");
             }
         }
-        if let Some(height) = memory.skipped.due(bus.now()) {
-            self.read_skipped(memory, height).await?;
+        if let Some(height) = scratch.skipped.due(bus.now()) {
+            self.read_skipped(scratch, height).await?;
         }
         // An observer has found a deposit in this block that the log lacks. Later blocks are read anyway.
         if let Some(height) =
-            nodes.take_unread(self.network).filter(|height| *height < memory.block_history.next())
+            nodes.take_unread(self.network).filter(|height| *height < scratch.block_history.next())
         {
-            self.read_skipped(memory, height).await?;
+            self.read_skipped(scratch, height).await?;
         }
-        let is_finished = memory.finished_tip.as_ref() == Some(&tip);
+        let is_finished = scratch.finished_tip.as_ref() == Some(&tip);
         if !is_finished {
-            self.step_back_to_the_chain(&mut memory.block_history, &tip).await?;
+            self.step_back_to_the_chain(&mut scratch.block_history, &tip).await?;
             let last =
-                memory.block_history.last().map(|last| last.height).max(memory.recent.last());
+                scratch.block_history.last().map(|last| last.height).max(scratch.recent.last());
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
                 let reason = reasons::node_behind(self.network, height);
@@ -227,35 +227,35 @@ impl Reader<'_> {
         if nodes.set_tip(self.network, &tip) {
             worker.notify(Wakeup::Block(self.network));
         }
-        if !is_finished && !self.read(memory, &tip).await? {
+        if !is_finished && !self.read(scratch, &tip).await? {
             return Ok(Next::Continue);
         }
-        if memory.skipped.allow_reconciliation(bus.now()) {
+        if scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
         let next_block = || StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)));
-        let wait = skipped_blocks_alert(&memory.skipped, &tip).unwrap_or_else(next_block);
+        let wait = skipped_blocks_alert(&scratch.skipped, &tip).unwrap_or_else(next_block);
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }
 
     /// Handles undone deposits, a limited number of new blocks, and deposits with enough
     /// confirmations. Returns whether nothing is left to do at this tip.
-    async fn read(&self, memory: &mut ChainMemory, tip: &BlockRef) -> Result<bool, StepError> {
+    async fn read(&self, scratch: &mut ChainScratch, tip: &BlockRef) -> Result<bool, StepError> {
         self.check_payments(tip).await?;
-        self.reverse_replaced_deposits(&mut memory.recent, tip).await?;
-        let before = memory.block_history.last().cloned();
-        let are_all_read = self.read_blocks(memory, tip).await?;
-        self.credit(&mut memory.recent, tip).await?;
+        self.reverse_replaced_deposits(&mut scratch.recent, tip).await?;
+        let before = scratch.block_history.last().cloned();
+        let are_all_read = self.read_blocks(scratch, tip).await?;
+        self.credit(&mut scratch.recent, tip).await?;
         // The log has the deposits now. After a crash before this, the blocks are read again.
-        if memory.block_history.last() != before.as_ref() {
-            self.try_save_cursor(memory).await;
+        if scratch.block_history.last() != before.as_ref() {
+            self.try_save_cursor(scratch).await;
         }
-        memory.finished_tip = are_all_read.then(|| tip.clone());
+        scratch.finished_tip = are_all_read.then(|| tip.clone());
         Ok(are_all_read)
     }
 
     /// Restores the job's memory from the cursor and the log's state, after a start of the server.
-    async fn restore_memory(&self) -> Result<ChainMemory, StepError> {
+    async fn restore_memory(&self) -> Result<ChainScratch, StepError> {
         let birth = self.birth_height();
         let cursor = self.trusted_cursor().await?;
         let mut skipped = cursor.as_ref().map(|cursor| cursor.skipped.clone()).unwrap_or_default();
@@ -266,7 +266,7 @@ impl Reader<'_> {
         }
         let block_history = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
         let block_history = block_history.unwrap_or_else(|| BlockHistory::from_birth(birth));
-        Ok(ChainMemory {
+        Ok(ChainScratch {
             index: AddressIndex::new(self.network),
             // The chain may have changed while the server was down.
             recent: self.recent_deposits(&block_history),
@@ -288,7 +288,7 @@ impl Reader<'_> {
     }
 
     /// Moves the cursor back if an operator has requested a rescan. It never moves forward, which would skip deposits.
-    async fn start_requested_rescan(&self, memory: &mut ChainMemory) -> Result<(), StepError> {
+    async fn start_requested_rescan(&self, scratch: &mut ChainScratch) -> Result<(), StepError> {
         let Blocks { cursors, nodes, .. } = self.blocks;
         let network = self.network;
         let birth = self.birth_height();
@@ -297,7 +297,7 @@ impl Reader<'_> {
         else {
             return Ok(());
         };
-        if from < memory.block_history.next() {
+        if from < scratch.block_history.next() {
             let mut parent = None;
             if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
                 let missing = || StepError::Unavailable(reasons::node_lacks_block(network, height));
@@ -309,14 +309,14 @@ impl Reader<'_> {
                 *count = count.saturating_add(1);
                 nodes.forget_tip(network);
             }
-            memory.block_history.rewind(from, parent);
-            memory.recent = self.recent_deposits(&memory.block_history);
-            memory.failures = 0;
-            memory.finished_tip = None;
+            scratch.block_history.rewind(from, parent);
+            scratch.recent = self.recent_deposits(&scratch.block_history);
+            scratch.failures = 0;
+            scratch.finished_tip = None;
             tracing::info!(%network, from, "rescanning for deposits");
         }
         // After a crash between these two, the rescan starts again.
-        self.save_cursor(memory).await?;
+        self.save_cursor(scratch).await?;
         cursors.clear_rescan(network, from).await
     }
 
@@ -343,16 +343,16 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    async fn save_cursor(&self, memory: &ChainMemory) -> Result<(), StepError> {
+    async fn save_cursor(&self, scratch: &ChainScratch) -> Result<(), StepError> {
         let log = self.bus().log().head();
-        let blocks = memory.block_history.blocks();
-        let skipped = memory.skipped.clone();
+        let blocks = scratch.block_history.blocks();
+        let skipped = scratch.skipped.clone();
         self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log }).await
     }
 
     /// Only logs a failure, because an older cursor just makes a restart read some blocks again.
-    async fn try_save_cursor(&self, memory: &ChainMemory) {
-        if let Err(error) = self.save_cursor(memory).await {
+    async fn try_save_cursor(&self, scratch: &ChainScratch) {
+        if let Err(error) = self.save_cursor(scratch).await {
             tracing::warn!(network = %self.network, %error, "can't save the scan cursor");
         }
     }
@@ -426,40 +426,40 @@ impl Reader<'_> {
     /// Reads blocks up to the tip or the end of a batch. Returns whether all were read or skipped.
     async fn read_blocks(
         &self,
-        memory: &mut ChainMemory,
+        scratch: &mut ChainScratch,
         tip: &BlockRef,
     ) -> Result<bool, StepError> {
-        self.bus().read(|state| memory.index.refresh(state));
-        if memory.index.is_empty() && memory.block_history.next() <= tip.height {
+        self.bus().read(|state| scratch.index.refresh(state));
+        if scratch.index.is_empty() && scratch.block_history.next() <= tip.height {
             // The tip is older than the first address: it can't have received a payment yet.
-            memory.block_history.push(tip.clone());
+            scratch.block_history.push(tip.clone());
         }
         let started = Instant::now();
         for _ in 0..MAX_BLOCKS_PER_STEP {
-            let height = memory.block_history.next();
+            let height = scratch.block_history.next();
             if height > tip.height || started.elapsed() >= MAX_READING_TIME {
                 break;
             }
-            match self.read_block(height, &mut memory.index).await {
-                Ok(block) if !memory.block_history.continues(height, block.previous.as_ref()) => {
+            match self.read_block(height, &mut scratch.index).await {
+                Ok(block) if !scratch.block_history.continues(height, block.previous.as_ref()) => {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
                     // After a lost cursor, old blocks are read again, and users may be deciding about a discrepancy
                     // that includes one of their payments.
-                    let is_disputed = self.is_disputed(&block, &memory.index);
-                    self.record_block(memory, &block).await?;
+                    let is_disputed = self.is_disputed(&block, &scratch.index);
+                    self.record_block(scratch, &block).await?;
                     if is_disputed {
-                        memory.skipped.dispute(height, self.bus().now());
+                        scratch.skipped.dispute(height, self.bus().now());
                     }
-                    memory.block_history.push(block.at);
+                    scratch.block_history.push(block.at);
                 }
-                Err(error) => self.skip(memory, height, error).await?,
+                Err(error) => self.skip(scratch, height, error).await?,
             }
-            memory.failures = 0;
+            scratch.failures = 0;
         }
-        let are_all_read = memory.block_history.next() > tip.height;
-        let is_tip = memory.block_history.last().is_none_or(|last| last == tip);
+        let are_all_read = scratch.block_history.next() > tip.height;
+        let is_tip = scratch.block_history.last().is_none_or(|last| last == tip);
         if are_all_read && !is_tip { Err(chain_changed()) } else { Ok(are_all_read) }
     }
 
@@ -477,14 +477,14 @@ impl Reader<'_> {
     /// Records what a block pays to us, and watches these deposits for reorgs.
     async fn record_block(
         &self,
-        memory: &mut ChainMemory,
+        scratch: &mut ChainScratch,
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
-        for id in self.record_deposits(block, &memory.index).await? {
-            memory.recent.insert(block.at.height, id);
+        for id in self.record_deposits(block, &scratch.index).await? {
+            scratch.recent.insert(block.at.height, id);
         }
-        memory.skipped.remove(block.at.height);
+        scratch.skipped.remove(block.at.height);
         Ok(())
     }
 
@@ -492,36 +492,36 @@ impl Reader<'_> {
     /// all later ones. Returns the error if it is too early, or if the node gives too few blocks.
     async fn skip(
         &self,
-        memory: &mut ChainMemory,
+        scratch: &mut ChainScratch,
         height: u64,
         error: StepError,
     ) -> Result<(), StepError> {
-        memory.failures = memory.failures.saturating_add(1);
-        if memory.failures < MAX_FAILURES || memory.skipped.unreadable() >= MAX_SKIPPED {
+        scratch.failures = scratch.failures.saturating_add(1);
+        if scratch.failures < MAX_FAILURES || scratch.skipped.unreadable() >= MAX_SKIPPED {
             return Err(error);
         }
         let hash = self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)?;
         let block = BlockRef { height, hash };
         // The block before it may have been replaced, which only the block itself would show.
-        self.step_back_to_the_chain(&mut memory.block_history, &block).await?;
-        if memory.block_history.next() != height {
+        self.step_back_to_the_chain(&mut scratch.block_history, &block).await?;
+        if scratch.block_history.next() != height {
             return Err(chain_changed());
         }
         tracing::error!(network = %self.network, height, %error, "a block is skipped for now");
-        memory.skipped.fail(height, self.bus().now());
-        memory.block_history.push(block);
+        scratch.skipped.fail(height, self.bus().now());
+        scratch.block_history.push(block);
         Ok(())
     }
 
     /// Tries to read a block that was skipped. Reconciliation may have compared the log with the chain meanwhile, and
     /// recorded what the block paid to us as a discrepancy. A comparison that runs now may do so, too.
-    async fn read_skipped(&self, memory: &mut ChainMemory, height: u64) -> Result<(), StepError> {
+    async fn read_skipped(&self, scratch: &mut ChainScratch, height: u64) -> Result<(), StepError> {
         let nodes = &self.blocks.nodes;
-        match self.read_block(height, &mut memory.index).await {
+        match self.read_block(height, &mut scratch.index).await {
             Ok(block) => {
                 let mut late = nodes.late_blocks(self.network).await;
-                if self.is_disputed(&block, &memory.index) {
-                    memory.skipped.dispute(height, self.bus().now());
+                if self.is_disputed(&block, &scratch.index) {
+                    scratch.skipped.dispute(height, self.bus().now());
                     return Ok(());
                 }
                 // Otherwise an observer could stop all comparisons, by reporting the same block again and again.
@@ -532,16 +532,16 @@ impl Reader<'_> {
                     // No comparison begins before this step has also credited the deposits.
                     nodes.forget_tip(self.network);
                 }
-                self.record_block(memory, &block).await?;
-                self.try_save_cursor(memory).await;
+                self.record_block(scratch, &block).await?;
+                self.try_save_cursor(scratch).await;
                 // Its deposits may have enough confirmations already.
-                memory.finished_tip = None;
+                scratch.finished_tip = None;
             }
             Err(error) => {
                 tracing::warn!(network = %self.network, height, %error, "a block still can't be read");
                 // A block that an observer reported isn't skipped, because that could use up the room for others.
-                if memory.skipped.heights().any(|skipped| skipped == height) {
-                    memory.skipped.fail(height, self.bus().now());
+                if scratch.skipped.heights().any(|skipped| skipped == height) {
+                    scratch.skipped.fail(height, self.bus().now());
                 }
             }
         }

@@ -18,11 +18,11 @@ const MAX_RECONCILIATION_DELAY: Duration = Duration::from_hours(1);
 
 /// The skipped blocks, by height.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Skipped(BTreeMap<u64, Tries>);
+pub struct Skipped(BTreeMap<u64, Retries>);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Tries {
+struct Retries {
     first: Timestamp,
     last: Timestamp,
     /// The node has the block, and users must decide about a discrepancy first.
@@ -42,7 +42,7 @@ impl Skipped {
 
     fn note(&mut self, height: u64, now: Timestamp, is_disputed: bool) {
         let first = self.0.get(&height).map_or(now, |tries| tries.first);
-        self.0.insert(height, Tries { first, last: now, is_disputed });
+        self.0.insert(height, Retries { first, last: now, is_disputed });
     }
 
     /// The number of blocks that the node can't give.

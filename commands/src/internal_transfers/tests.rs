@@ -109,15 +109,15 @@ fn next(state: &State, fee: u128) -> Step {
 /// Like [`next`], after a refill was asked for at `refill`.
 fn next_after(state: &State, fee: u128, refill: Option<Timestamp>) -> Step {
     let fee = |_: Asset, _: &ActiveKey, _: usize| Some(Amount::new(fee));
-    let memory = InternalTransferScratch { refill, ..InternalTransferScratch::default() };
-    step_with(state, Some(&fee), &memory)
+    let scratch = InternalTransferScratch { refill, ..InternalTransferScratch::default() };
+    step_with(state, Some(&fee), &scratch)
 }
 
-fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &InternalTransferScratch) -> Step {
+fn step_with(state: &State, fee: Option<Fee<'_>>, scratch: &InternalTransferScratch) -> Step {
     let active_wallet = active_wallet(state, OLD).unwrap();
     let now = Timestamp::default();
     let transfer = SWEEP;
-    step(&StepInput { state, wallet: OLD, active_wallet, fee, transfer, now, memory }).unwrap()
+    step(&StepInput { state, wallet: OLD, active_wallet, fee, transfer, now, scratch }).unwrap()
 }
 
 fn swept(step: Step) -> InternalRequested {

@@ -79,7 +79,7 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
 }
 
 fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, Refusal> {
-    let StepInput { state, wallet, active_wallet, now, memory, .. } = *input;
+    let StepInput { state, wallet, active_wallet, now, scratch, .. } = *input;
     let max_balance = max_balance_of(state, wallet, asset);
     let limits = InternalTransferLimits::for_wallet(state, wallet, now);
     let (max_balance, limits) = match (max_balance, limits) {
@@ -91,13 +91,13 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         }
     };
     if active_wallet.funds.free(asset) > max_balance.max {
-        if memory.rejected.contains(asset, AddressPath::OMNIBUS) {
+        if scratch.rejected.contains(asset, AddressPath::OMNIBUS) {
             return Ok(Some(Step::Wait(StateReason::new(reasons::awaiting_blocked_tokens()))));
         }
         let limits = InternalTransferLimits { to: max_balance.colder, ..limits };
         return move_excess(input, &max_balance, &limits).map(Some);
     }
-    let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
+    let next_refill = scratch.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
     if let Some(next_refill) = next_refill.filter(|next_refill| now < *next_refill) {
         let wait = StateReason::new(reasons::wallet_still_low(wallet, asset)).until(next_refill);
         return Ok(Some(Step::Wait(wait.alert(Role::Initiator))));

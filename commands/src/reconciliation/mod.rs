@@ -216,13 +216,13 @@ impl Job for Reconciliation {
     async fn step(
         &self,
         item: &Item,
-        memory: &mut ReconciliationScratch,
+        scratch: &mut ReconciliationScratch,
     ) -> Result<Next, StepError> {
-        if memory.scan.is_none() {
-            memory.late = self.late_blocks(item).await.as_deref().copied();
+        if scratch.scan.is_none() {
+            scratch.late = self.late_blocks(item).await.as_deref().copied();
         }
         let comparison = match item {
-            Item::Chain(network) => self.compare_chain(*network, &mut memory.scan).await?,
+            Item::Chain(network) => self.compare_chain(*network, &mut scratch.scan).await?,
             Item::ReadModel => {
                 let results = self.compare_read_model().await?;
                 Comparison::Complete(Findings { results, ..Findings::default() })
@@ -238,12 +238,12 @@ impl Job for Reconciliation {
         // could be credited twice.
         // The lock is held until the discrepancies are recorded.
         let late = self.late_blocks(item).await;
-        if late.as_deref().copied() != memory.late {
+        if late.as_deref().copied() != scratch.late {
             let wait = StateReason::new(reasons::reconciliation_restarted());
             return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
         let is_repeated = |kind: &DiscrepancyKind| {
-            confirms(kind, memory.gaps.get(&kind.about().to_string()).copied())
+            confirms(kind, scratch.gaps.get(&kind.about().to_string()).copied())
         };
         let balances =
             results.iter().filter_map(|kind| balance(kind, &on_chain, is_repeated(kind)));
@@ -257,7 +257,7 @@ impl Job for Reconciliation {
         for kind in repeated {
             self.record(kind).await?;
         }
-        memory.gaps = gaps;
+        scratch.gaps = gaps;
         let now = self.bus.now();
         let next_due = now.plus_seconds(self.every_s);
         let compared = Compared { at: now, next_due, block, balances, liquidity };
@@ -368,7 +368,7 @@ impl Reconciliation {
         // Takes as many steps as the node needs, so that the item's wait says how far it is.
         let response = match timeout(PROGRESS_INTERVAL, &mut scan.response).await {
             Ok(response) => response,
-            Err(_elapsed) => match node.holdings_progress().await? {
+            Err(_elapsed) => match node.balances_progress().await? {
                 Some(percent) => {
                     let reason = reasons::balance_scan_running(percent);
                     return Ok(self.wait(Duration::ZERO, reason));
@@ -382,13 +382,13 @@ impl Reconciliation {
         };
         let Some(scan) = scanning.take() else { return nothing() };
         // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
-        let holdings = response.map_err(StepError::failed)?;
-        let Some((holdings, is_look_up)) = holdings else {
-            let percent = node.holdings_progress().await?.unwrap_or_default();
+        let on_chain_balances = response.map_err(StepError::failed)?;
+        let Some((on_chain_balances, is_look_up)) = on_chain_balances else {
+            let percent = node.balances_progress().await?.unwrap_or_default();
             let reason = reasons::node_busy_scanning(percent);
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
-        Ok(complete(scan.compare(&self.bus, holdings, required).await?, is_look_up))
+        Ok(complete(scan.compare(&self.bus, on_chain_balances, required).await?, is_look_up))
     }
 
     fn wait(&self, delay: Duration, reason: Reason) -> Comparison {

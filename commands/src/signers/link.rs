@@ -72,7 +72,7 @@ pub(super) struct Link {
     shared: Arc<Shared>,
     tasks: [AbortHandle; 2],
     /// The figures in the signer's last status.
-    figures: Mutex<Option<SignerStats>>,
+    stats: Mutex<Option<SignerStats>>,
 }
 
 struct Shared {
@@ -102,7 +102,7 @@ impl Link {
         let reader = tokio::spawn(read(Arc::clone(&shared), reading)).abort_handle();
         let writer = tokio::spawn(write(Arc::clone(&shared), writing, frames));
         let tasks = [reader, writer.abort_handle()];
-        Self { next: AtomicU64::new(1), outgoing, shared, tasks, figures: Mutex::default() }
+        Self { next: AtomicU64::new(1), outgoing, shared, tasks, stats: Mutex::default() }
     }
 
     /// Sends a request and waits for the response.
@@ -134,14 +134,14 @@ impl Link {
             LinkError::Malformed(reasons::response_malformed().with_diagnostic(error))
         })?;
         if let SignerResponse::Status { version, protocol_version, free_bytes, .. } = &response {
-            let figures = SignerStats::new(version, *protocol_version, *free_bytes);
-            *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
+            let stats = SignerStats::new(version, *protocol_version, *free_bytes);
+            *self.stats.lock().unwrap_or_else(PoisonError::into_inner) = Some(stats);
         }
         Ok(response)
     }
 
-    pub(super) fn figures(&self) -> Option<SignerStats> {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn stats(&self) -> Option<SignerStats> {
+        self.stats.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Waits until the connection has ended, and returns the reason.

@@ -4,21 +4,21 @@
 mod builds;
 mod copies;
 mod error;
-mod figures;
 mod health;
 mod link;
 mod offline;
 mod peer;
 mod push;
+mod selection;
 pub(crate) mod session;
-mod turns;
+mod stats;
 mod witness;
 
 pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::SignerCallError;
-pub use figures::{SignerStats, TimedRequest};
 pub use health::SignerHealth;
-pub use turns::SignerSelection;
+pub use selection::SignerSelection;
+pub use stats::{SignerStats, TimedRequest};
 
 use self::{
     link::LinkError,
@@ -66,7 +66,7 @@ struct Inner {
     /// The last requests to sign for transfers, the oldest first.
     recent_requests: Mutex<VecDeque<TimedRequest>>,
     /// Decides for each key which participants sign next.
-    turns: Mutex<BTreeMap<KeyId, SignerSelection>>,
+    selection: Mutex<BTreeMap<KeyId, SignerSelection>>,
     _tasks: JoinSet<()>,
 }
 
@@ -105,7 +105,7 @@ impl Signers {
             unusable_keys: Mutex::default(),
             awaited: Mutex::default(),
             recent_requests: Mutex::default(),
-            turns: Mutex::default(),
+            selection: Mutex::default(),
             _tasks: tasks,
         }))
     }

@@ -262,7 +262,7 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        memory: &mut TransferScratch,
+        scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         let stored = match self.bus.read(|state| StoredAttempt::load(state, id)) {
             Ok(stored) => stored,
@@ -279,11 +279,11 @@ impl Transfers {
         }
         // Signers refuse an attempt until enough witnesses have cosigned the entry that authorized
         // it.
-        let position = memory.signing.position;
+        let position = scratch.signing.position;
         let key = attempts.current.key;
         self.checkpoints.wait_for_witnesses(key, position).await?;
-        let is_first_try = memory.signing.failures == 0;
-        memory.signing.failures = memory.signing.failures.saturating_add(1);
+        let is_first_try = scratch.signing.failures == 0;
+        scratch.signing.failures = scratch.signing.failures.saturating_add(1);
         let mut candidates = self.signers_to_ask(attempts, &attempt, trusted);
         let mut has_recorded = false;
         while attempt.missing_cosigners() > 0 && !candidates.is_empty() {
@@ -322,12 +322,12 @@ impl Transfers {
         }
         if attempt.missing_cosigners() == 0 {
             let signed = signed_attempt(attempt.number, attempt.combine()?);
-            return self.record_signed(id, signed, memory).await;
+            return self.record_signed(id, signed, scratch).await;
         }
         if has_recorded {
             return Ok(Next::Continue);
         }
-        self.wait_for_cosigners(attempts, &attempt, &stored.key, &mut memory.signing).await
+        self.wait_for_cosigners(attempts, &attempt, &stored.key, &mut scratch.signing).await
     }
 
     /// Authorizes the same transaction for other signers, if one was quarantined, released or admitted since the last

@@ -182,7 +182,11 @@ impl Job for Transfers {
         network.map_or_else(String::new, |network| network.to_string())
     }
 
-    async fn step(&self, id: &TransferId, memory: &mut TransferScratch) -> Result<Next, StepError> {
+    async fn step(
+        &self,
+        id: &TransferId,
+        scratch: &mut TransferScratch,
+    ) -> Result<Next, StepError> {
         let Some(transfer) = self.bus.read(|state| state.transfers.get(id).cloned()) else {
             return Ok(Next::Done);
         };
@@ -190,7 +194,7 @@ impl Job for Transfers {
         if transfer.batch().is_some() {
             return Ok(Next::Done);
         }
-        let next = self.advance(*id, &transfer, memory).await?;
+        let next = self.advance(*id, &transfer, scratch).await?;
         let undone = transfer.attempts().and_then(|attempts| attempts.undone.as_ref());
         match (next, undone) {
             (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
@@ -225,20 +229,20 @@ impl Transfers {
         &self,
         id: TransferId,
         transfer: &Transfer,
-        memory: &mut TransferScratch,
+        scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         // Any attempt that was ever signed can be in a block, even one that was replaced later. So the chain is asked
         // before anything else is done for the transfer.
-        let on_chain = self.check_chain(id, transfer, &mut memory.watching).await?;
+        let on_chain = self.check_chain(id, transfer, &mut scratch.watching).await?;
         if let OnChain::Over(next) = on_chain {
             return Ok(next);
         }
-        if let Some(next) = self.end_call_or_grant(transfer, &mut memory.signing).await? {
+        if let Some(next) = self.end_call_or_grant(transfer, &mut scratch.signing).await? {
             return Ok(next);
         }
         if let Some(wait) = self.blocked(transfer) {
             if let Some(attempts) = transfer.attempts()
-                && let Some(next) = self.dissolve_batch(id, attempts, &mut memory.signing).await?
+                && let Some(next) = self.dissolve_batch(id, attempts, &mut scratch.signing).await?
             {
                 return Ok(next);
             }
@@ -255,10 +259,10 @@ impl Transfers {
         }
         match transfer {
             Transfer::Approved(request) => self.plan(id, request).await,
-            Transfer::Signing(attempts) => self.sign(id, attempts, memory).await,
-            Transfer::Signed(attempts) => self.submit(id, attempts, &mut memory.watching).await,
+            Transfer::Signing(attempts) => self.sign(id, attempts, scratch).await,
+            Transfer::Signed(attempts) => self.submit(id, attempts, &mut scratch.watching).await,
             Transfer::Broadcast(attempts) => {
-                self.replace_if_stuck(id, attempts, on_chain, &mut memory.watching).await
+                self.replace_if_stuck(id, attempts, on_chain, &mut scratch.watching).await
             }
             // The job `blocks` watches whether a reorg undoes a confirmed one.
             Transfer::Unknown

@@ -81,14 +81,14 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        memory: &mut TransferScratch,
+        scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         // Earlier steps have waited until their entries were durable, so the head is not before the attempt.
         let head = self.bus.log().head().position.get();
-        memory.signing.start(attempts.current.attempt, head);
+        scratch.signing.start(attempts.current.attempt, head);
         // An earlier step got the signatures, but couldn't write them to the log.
-        if let Some(signed) = memory.signing.signed.clone() {
-            return self.record_signed(id, signed, memory).await;
+        if let Some(signed) = scratch.signing.signed.clone() {
+            return self.record_signed(id, signed, scratch).await;
         }
         let (key, trusted) =
             match self.bus.read(|state| key_and_participants(state, attempts.current.key)) {
@@ -96,7 +96,7 @@ impl Transfers {
                 Err(refusal) => return Ok(wait_for_key(&refusal)),
             };
         if matches!(key.plan.protocol.scheme(), KeyScheme::Multisig) {
-            return self.sign_multisig(id, attempts, memory).await;
+            return self.sign_multisig(id, attempts, scratch).await;
         }
         let unusable_keys = self.signers.unusable_keys();
         let can_sign = |id: &SignerId| {
@@ -105,7 +105,7 @@ impl Transfers {
         };
         // One of them surely wouldn't sign, so none is asked.
         if !attempts.current.signers.iter().all(can_sign) {
-            return self.signing_failed(id, attempts, Failures::new(), &mut memory.signing).await;
+            return self.signing_failed(id, attempts, Failures::new(), &mut scratch.signing).await;
         }
         // Checks the attempt as signers do, so that they aren't asked for something that they would refuse.
         let now = self.bus.now();
@@ -113,7 +113,7 @@ impl Transfers {
             let context = TransferContext::from_state(state, id)?;
             check(&TransferContext { attempts, ..context }, now)
         })?;
-        let signing = &mut memory.signing;
+        let signing = &mut scratch.signing;
         self.checkpoints.wait_for_witnesses(attempts.current.key, signing.position).await?;
         // A freeze may have come meanwhile, and signers may not have its entry yet.
         if let Some(wait) = self.frozen(&attempts.request, attempts.returns) {
@@ -131,7 +131,7 @@ impl Transfers {
                 // Forgets their earlier failures, because of which others were preferred.
                 self.signers.signed(attempts.current.key, &attempts.current.signers);
                 let signed = signed_attempt(attempts.current.attempt, signed);
-                self.record_signed(id, signed, memory).await
+                self.record_signed(id, signed, scratch).await
             }
             Err(SignError::Signers(failures)) => {
                 self.signing_failed(id, attempts, failures, signing).await
@@ -149,12 +149,12 @@ impl Transfers {
         &self,
         id: TransferId,
         signed: AttemptSigned,
-        memory: &mut TransferScratch,
+        scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
-        memory.signing.signed = Some(signed.clone());
+        scratch.signing.signed = Some(signed.clone());
         let next = self.execute(Command::RecordSigned { transfer: id, signed }).await?;
-        memory.signing.signed = None;
-        memory.signing.signer_changes = 0;
+        scratch.signing.signed = None;
+        scratch.signing.signer_changes = 0;
         Ok(next)
     }
 

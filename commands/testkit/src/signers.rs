@@ -79,7 +79,7 @@ pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
         checkpoint_cache,
         witnesses: signers.witnesses(bus),
         signer: Arc::new(NoLogKeys),
-        keeper: Arc::new(NoLogKeys),
+        store: Arc::new(NoLogKeys),
         settings: CheckpointSettings::default(),
     };
     (signers, Checkpoints::start(parts, &mut Worker::new(bus)))

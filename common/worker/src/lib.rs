@@ -137,7 +137,7 @@ pub trait Job: Send + Sync + 'static {
     fn step(
         &self,
         item: &Self::Item,
-        memory: &mut Self::Scratch,
+        scratch: &mut Self::Scratch,
     ) -> impl Future<Output = Result<Next, StepError>> + Send;
 }
 
@@ -500,14 +500,14 @@ async fn run_job<J: Job>(
     // most.
     let mut rescan = interval(RESCAN_INTERVAL);
     loop {
-        while let Some((item, memory)) = schedule.take_due(shared.log.as_ref()) {
+        while let Some((item, scratch)) = schedule.take_due(shared.log.as_ref()) {
             let semaphore = schedule.semaphore(job.dependency(&item));
             steps.spawn(run_step(
                 Arc::clone(job),
                 Arc::clone(&shared.log),
                 semaphore,
                 item,
-                memory,
+                scratch,
             ));
         }
         tokio::select! {
@@ -543,7 +543,7 @@ async fn woken<J: Job>(
 
 struct FinishedStep<J: Job> {
     item: J::Item,
-    memory: J::Scratch,
+    scratch: J::Scratch,
     result: Result<Next, StepError>,
 }
 
@@ -552,12 +552,12 @@ async fn run_step<J: Job>(
     log: Arc<dyn Log>,
     semaphore: Arc<Semaphore>,
     item: J::Item,
-    mut memory: J::Scratch,
+    mut scratch: J::Scratch,
 ) -> FinishedStep<J> {
     let _permit = semaphore.acquire_owned().await;
-    let step = AssertUnwindSafe(Box::pin(job.step(&item, &mut memory))).catch_unwind();
+    let step = AssertUnwindSafe(Box::pin(job.step(&item, &mut scratch))).catch_unwind();
     let interrupted = match timeout(J::STEP_TIMEOUT, step).await {
-        Ok(Ok(result)) => return FinishedStep { item, memory, result },
+        Ok(Ok(result)) => return FinishedStep { item, scratch, result },
         Ok(Err(_panic)) => StepError::Failed(reasons::step_panicked()),
         Err(_elapsed) => StepError::Unavailable(reasons::step_timed_out(J::STEP_TIMEOUT)),
     };
@@ -565,7 +565,7 @@ async fn run_step<J: Job>(
     // is there, as after a crash.
     log.durable().await;
     // The step may have changed only a part of its memory.
-    FinishedStep { item, memory: J::Scratch::default(), result: Err(interrupted) }
+    FinishedStep { item, scratch: J::Scratch::default(), result: Err(interrupted) }
 }
 
 /// The items that a job is working on, and when the next step of each is due. In memory only.
@@ -577,7 +577,7 @@ struct Schedule<J: Job> {
 }
 
 struct Scheduled<M> {
-    memory: M,
+    scratch: M,
     /// `None` while a step runs.
     due: Option<Instant>,
     /// The end of the item's wait by the system clock, which may be changed meanwhile.
@@ -617,9 +617,9 @@ impl<J: Job> Schedule<J> {
         for item in items {
             self.items.entry(item.clone()).or_insert_with(|| {
                 self.due.insert((now, item));
-                let memory = J::Scratch::default();
+                let scratch = J::Scratch::default();
                 Scheduled {
-                    memory,
+                    scratch,
                     due: Some(now),
                     until: None,
                     woken: false,
@@ -663,7 +663,7 @@ impl<J: Job> Schedule<J> {
             let left = scheduled.until.map(|until| between(log.now(), until)).unwrap_or_default();
             if left.is_zero() {
                 scheduled.due = None;
-                return Some((item, std::mem::take(&mut scheduled.memory)));
+                return Some((item, std::mem::take(&mut scheduled.scratch)));
             }
             let due = now + left.min(RESCAN_INTERVAL);
             scheduled.due = Some(due);
@@ -678,7 +678,7 @@ impl<J: Job> Schedule<J> {
 
     /// Decides when the item's next step is due, and updates what it waits for.
     fn finish_step(&mut self, job: &J, shared: &Shared, finished: FinishedStep<J>) {
-        let FinishedStep { item, memory, mut result } = finished;
+        let FinishedStep { item, scratch, mut result } = finished;
         let Some(scheduled) = self.items.get_mut(&item) else { return };
         if let Ok(next) = &mut result {
             scheduled.delay_alert(next);
@@ -717,8 +717,8 @@ impl<J: Job> Schedule<J> {
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
         };
         let due = Instant::now() + delay;
-        (scheduled.memory, scheduled.due, scheduled.last_step) =
-            (memory, Some(due), Instant::now());
+        (scheduled.scratch, scheduled.due, scheduled.last_step) =
+            (scratch, Some(due), Instant::now());
         self.due.insert((due, item.clone()));
         let waiting = wait.map(|StateReason { reason, alert, height, .. }| {
             let since = shared.log.now();

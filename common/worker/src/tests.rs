@@ -63,10 +63,10 @@ impl<F: Fn(u32, u32) -> Result<Next, StepError> + Send + Sync + 'static> Job for
     fn dependency(&self, item: &u32) -> String {
         (if item.is_multiple_of(2) { "even" } else { "odd" }).to_owned()
     }
-    async fn step(&self, item: &u32, memory: &mut u32) -> Result<Next, StepError> {
+    async fn step(&self, item: &u32, scratch: &mut u32) -> Result<Next, StepError> {
         self.steps.fetch_add(1, Ordering::Relaxed);
-        *memory += 1;
-        (self.script)(*item, *memory)
+        *scratch += 1;
+        (self.script)(*item, *scratch)
     }
 }
 

@@ -34,7 +34,7 @@ pub fn approval(
         .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
         .line(phrase!("{} the following.", verb))
         .line("")
-        .and(opened.subject.question().text(state, names))
+        .and(opened.subject.action().text(state, names))
         .line("")
         .field("Asked by:", describe_initiator(opened.initiator))
         .and(needed_quorums(&opened.quorums))
@@ -49,9 +49,9 @@ pub fn approval(
 
 /// Returns the part of the approval message that describes what an open or approved proposal would
 /// do.
-pub fn question(state: &State, votes: &Votes) -> String {
+pub fn describe_action(state: &State, votes: &Votes) -> String {
     let names = LabelResolver { labels: &state.labels, last: votes.opened.last_label };
-    votes.opened.subject.question().text(state, names).to_string()
+    votes.opened.subject.action().text(state, names).to_string()
 }
 
 /// Returns the suffix that marks an approver's ID as an auto-approver's, or an empty string for a

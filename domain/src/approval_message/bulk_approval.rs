@@ -86,8 +86,8 @@ fn describe(state: &State, opened: &Opened) -> Message {
     let names = LabelResolver { labels: &state.labels, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
-    let question = opened.subject.question().text(state, names);
-    question
+    let description = opened.subject.action().text(state, names);
+    description
         .field("Asked by:", describe_initiator(opened.initiator))
         .field("Needs:", phrase!("{} approvers", Phrase::join(" and ", needs)))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))

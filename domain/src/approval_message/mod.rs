@@ -17,7 +17,7 @@ pub(crate) mod policy;
 mod signer;
 
 pub(crate) use approval::duration;
-pub use approval::{approval, question};
+pub use approval::{approval, describe_action};
 pub use attestations::{
     attestation, client_status, evidence, list_read, ownership, personal_data, price, screening,
 };

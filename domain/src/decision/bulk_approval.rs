@@ -126,9 +126,7 @@ pub fn explain_skipped(state: &State, id: ProposalId, user: UserId, now: Timesta
         can_vote(state, id, user, now)?;
         let Opened { subject, initiator, quorums, .. } =
             &state.proposal(id).votes_unless_closed()?.opened;
-        subject
-            .question()
-            .check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })
+        subject.action().check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })
     };
     check().err().unwrap_or_else(|| {
         let reason = reasons::bulk_approval_balances_changed();

@@ -49,7 +49,7 @@ pub(super) fn open(
     let governance = state.governance.in_force()?;
     governance.check_may_propose(initiator, &subject)?;
     check_open_count(state, initiator, &subject)?;
-    let delay_s = subject.question().delay_s(governance);
+    let delay_s = subject.action().delay_s(governance);
     let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
     let opened =
@@ -101,7 +101,7 @@ pub(super) fn propose(
     }
     let NewProposal { id, initiator, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
-    subject.question().check(state, &ApprovedProposal { id, initiator, quorums: &quorums, now })?;
+    subject.action().check(state, &ApprovedProposal { id, initiator, quorums: &quorums, now })?;
     open(state, new_proposal, subject, quorums, now)
 }
 
@@ -137,9 +137,9 @@ pub(super) fn record_vote(
     let events =
         state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
     let Opened { subject, initiator, quorums, .. } = &votes.opened;
-    let question = subject.question();
+    let action = subject.action();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
-        return Ok(events.and(question.on_abort(
+        return Ok(events.and(action.on_abort(
             state,
             Command::Reject,
             &reasons::rejected_by_approvers(),
@@ -149,8 +149,8 @@ pub(super) fn record_vote(
         return Ok(events);
     }
     let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
-    let events = events.and(question.execute(state, &approved)?);
-    Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
+    let events = events.and(action.execute(state, &approved)?);
+    Ok(if action.stays_approved() { events } else { events.and(fulfilled(id)) })
 }
 
 /// Returns the event that closes a proposal whose approved action has been carried out.
@@ -277,9 +277,9 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
 pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
     let events = state.decide_proposal(id, proposal::Command::Cancel { user })?;
-    let question = votes.opened.subject.question();
+    let action = votes.opened.subject.action();
     let cancel = Command::Cancel { user };
-    Ok(events.and(question.on_abort(state, cancel, &reasons::canceled_by_initiator())?))
+    Ok(events.and(action.on_abort(state, cancel, &reasons::canceled_by_initiator())?))
 }
 
 /// Expires a proposal that has timed out or is void, and aborts any transfer, key ceremony or key
@@ -293,6 +293,6 @@ pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionR
     } else {
         reasons::not_approved_in_time()
     };
-    let question = votes.opened.subject.question();
-    Ok(events.and(question.on_abort(state, Command::Expire, &reason)?))
+    let action = votes.opened.subject.action();
+    Ok(events.and(action.on_abort(state, Command::Expire, &reason)?))
 }

@@ -290,7 +290,7 @@ fn evaluate(
     let governance = state.governance.in_force()?;
     let wallet_tier = state.active_wallet(intent.wallet)?.tier;
     let groups = governance.groups();
-    let facts = PolicyContext {
+    let context = PolicyContext {
         groups: &groups,
         destinations_since: &governance.destinations_since,
         usage: &state.usage,
@@ -299,9 +299,9 @@ fn evaluate(
         wallets: &state.wallets,
     };
     let class = policy.class(&state.clients, client);
-    let case =
-        PolicyInput { intent, initiator, client, class, wallet_tier, at, priced, refills, facts };
-    Ok(policy.evaluate(&case))
+    let input =
+        PolicyInput { intent, initiator, client, class, wallet_tier, at, priced, refills, context };
+    Ok(policy.evaluate(&input))
 }
 
 /// Rebuilds the evaluation input of a recorded request. Refuses internal transfers that have no

@@ -91,7 +91,7 @@ fn change(policy: Policy) -> Command {
 fn a_new_policy_has_the_next_version() {
     let governance = || given::<Governance>([initialized().into()]);
     let after = governance().when(change(policy(2))).then([changed(policy(2)).into()]);
-    assert_eq!(after.in_force().map(|standing| standing.policy.version), Ok(2));
+    assert_eq!(after.in_force().map(|active_governance| active_governance.policy.version), Ok(2));
     for version in [0, 1, 3] {
         governance().when(change(policy(version))).then_refused(ErrorCode::PolicyInvalid);
     }
@@ -152,10 +152,11 @@ fn a_log_begins_with_its_only_governance_config() {
 #[test]
 fn a_user_has_only_their_own_roles() {
     let governance = given::<Governance>([initialized().into()]);
-    let standing = governance.is().in_force().expect("an initialized governance configuration");
-    assert!(standing.require_role(ANN, Role::Approver).is_ok());
+    let active_governance =
+        governance.is().in_force().expect("an initialized governance configuration");
+    assert!(active_governance.require_role(ANN, Role::Approver).is_ok());
     for (user, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
-        let refusal = standing.require_role(user, role).expect_err("no such role");
+        let refusal = active_governance.require_role(user, role).expect_err("no such role");
         assert_eq!(refusal.code, ErrorCode::RoleMissing);
     }
 }
@@ -178,14 +179,16 @@ fn certificate(number: u32, head: Head) -> LogRolledBack {
 fn a_rollback_gives_the_log_another_origin() {
     let head = head(7);
     let governance = given::<Governance>([initialized().into(), certificate(1, head).into()]);
-    let standing = governance.is().in_force().expect("an initialized governance configuration");
-    let log = standing.log;
-    assert_eq!(standing.origin(), format!("strongroom/{log}/1"));
+    let active_governance =
+        governance.is().in_force().expect("an initialized governance configuration");
+    let log = active_governance.log;
+    assert_eq!(active_governance.origin(), format!("strongroom/{log}/1"));
     let signer = SignerId(Uuid::from_u128(9));
-    assert_eq!(standing.witness_name(signer), format!("strongroom/{log}/signer/{signer}"));
+    assert_eq!(active_governance.witness_name(signer), format!("strongroom/{log}/signer/{signer}"));
     let governance = given::<Governance>([initialized().into()]);
-    let standing = governance.is().in_force().expect("an initialized governance configuration");
-    assert_eq!(standing.origin(), format!("strongroom/{log}"));
+    let active_governance =
+        governance.is().in_force().expect("an initialized governance configuration");
+    assert_eq!(active_governance.origin(), format!("strongroom/{log}"));
 }
 
 #[test]

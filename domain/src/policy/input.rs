@@ -38,7 +38,7 @@ pub struct PolicyInput<'a> {
     /// The receiving wallet, if the transfer is a refill of one of our wallets from a colder one.
     pub refills: Option<WalletId>,
     /// The state that rules can consult.
-    pub facts: PolicyContext<'a>,
+    pub context: PolicyContext<'a>,
 }
 
 /// The parts of the log's state that policy rules can read.

@@ -26,8 +26,9 @@ fn three_late_requests() -> (Usage, LateRequests) {
     for (n, dated) in [(1, 1_000), (2, 90_000), (3, 180_000)] {
         let request = requested(n, at(dated), 5);
         usage.count(request.clone());
-        let sight = SeenAt { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
-        late.note(&usage, request, sight, at(200_000));
+        let seen_at =
+            SeenAt { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
+        late.note(&usage, request, seen_at, at(200_000));
     }
     (usage, late)
 }

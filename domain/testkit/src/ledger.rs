@@ -43,7 +43,7 @@ pub struct TestLedger {
     /// The server's state.
     pub state: State,
     /// The state of a verifier that has read every entry before the first forced one.
-    pub audited: VerifiedState,
+    pub verified: VerifiedState,
     /// The decoded entries, except those of [`Self::force_payload`].
     pub history: Vec<RecordedEntry>,
     /// The entries as they are stored and sent.
@@ -97,7 +97,7 @@ impl TestLedger {
     pub fn empty() -> Self {
         Self {
             state: State::default(),
-            audited: VerifiedState::default(),
+            verified: VerifiedState::default(),
             history: Vec::new(),
             entries: Vec::new(),
             now: "2026-11-22T12:00:00.000000Z".parse().unwrap(),
@@ -165,7 +165,7 @@ impl TestLedger {
     pub fn apply(&mut self, entry: RawEntry) {
         let recorded = decode_entry(&entry);
         if self.is_honest {
-            self.audited.extend(&recorded).unwrap();
+            self.verified.extend(&recorded).unwrap();
             for (stream, event) in &recorded.events {
                 self.balance(*stream, event);
             }
@@ -207,7 +207,7 @@ impl TestLedger {
     /// nothing.
     pub fn forge(&self, command: &Command, events: &[(Stream, Event)]) -> Result<(), Violation> {
         let forged = entry(self.state.head, self.now, command, events);
-        self.audited.clone().extend(&forged)
+        self.verified.clone().extend(&forged)
     }
 
     /// Advances the ledger's clock.

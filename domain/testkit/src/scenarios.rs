@@ -195,7 +195,7 @@ impl TestLedger {
 
     /// Whether signers would sign this attempt now.
     pub fn authorized(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
-        self.audited.authorized(transfer(n), attempt, self.now).map(drop)
+        self.verified.authorized(transfer(n), attempt, self.now).map(drop)
     }
 
     /// The command that proposes a multisig key with this many external cosigners, in addition to

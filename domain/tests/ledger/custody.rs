@@ -183,10 +183,10 @@ fn a_reverted_utxo_is_not_released_when_its_transfer_fails() {
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ledger.fail(1)).unwrap();
-    let Funds::Utxos(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
+    let Funds::Utxos(utxos) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
     };
-    assert!(coins.free.is_empty() && coins.reserved.is_empty());
+    assert!(utxos.free.is_empty() && utxos.reserved.is_empty());
 }
 
 /// On an account-based network, a reverted deposit that was already spent (3 000 plus a fee of 400)
@@ -252,11 +252,11 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     ledger
         .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
         .unwrap();
-    let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
-    let locator = DepositSeen::token_locator(&coins.locator, usdx);
-    let token = DepositSeen { asset: usdx, amount: Amount::new(250), locator, ..coins.clone() };
-    let coins = DepositSeen { source_addresses: Some([address("addr1sender")].into()), ..coins };
-    let deposits = [&token, &coins].map(|seen| DepositId::derive(network, &seen.locator));
+    let utxos = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
+    let locator = DepositSeen::token_locator(&utxos.locator, usdx);
+    let token = DepositSeen { asset: usdx, amount: Amount::new(250), locator, ..utxos.clone() };
+    let utxos = DepositSeen { source_addresses: Some([address("addr1sender")].into()), ..utxos };
+    let deposits = [&token, &utxos].map(|seen| DepositId::derive(network, &seen.locator));
     let path = AddressPath::deposit(0);
     let account = Some(account);
     let derived = AddressDerived { address: ltc_address(), path, account };
@@ -267,7 +267,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         (Stream::Wallet(wallet), WalletEvent::from(created).into()),
         (Stream::Wallet(wallet), WalletEvent::from(derived).into()),
         (Stream::Deposit(deposits[0]), DepositEvent::from(token).into()),
-        (Stream::Deposit(deposits[1]), DepositEvent::from(coins).into()),
+        (Stream::Deposit(deposits[1]), DepositEvent::from(utxos).into()),
     ] {
         ledger.state.apply(stream, &event, ledger.now).unwrap();
     }
@@ -295,7 +295,7 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
 /// spendable.
 #[test]
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_cleared() {
-    let (TestLedger { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
+    let (TestLedger { mut state, now, .. }, [token, utxos]) = utxo_with_token(|policy| {
         let lists = ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 };
         policy.compliance = Some(ComplianceRules {
             lists,
@@ -307,7 +307,7 @@ fn the_native_asset_waits_until_the_token_in_its_utxo_is_cleared() {
         });
     });
     let clearing =
-        |state: &State| screening_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
+        |state: &State| screening_status(state, &ScreeningSubject::Deposit(utxos), now).unwrap();
     assert!(
         matches!(clearing(&state), ScreeningStatus::Waits(_)),
         "the token's source addresses are unknown"

@@ -49,11 +49,11 @@ fn rechain_and_verify<'a>(
     before: &VerifiedState,
     entries: impl IntoIterator<Item = &'a RecordedEntry>,
 ) -> Result<VerifiedState, Violation> {
-    let mut audited = before.clone();
+    let mut verified = before.clone();
     for RecordedEntry { time, command, events, .. } in entries {
-        audited.extend(&entry(audited.head(), *time, command, events))?;
+        verified.extend(&entry(verified.head(), *time, command, events))?;
     }
-    Ok(audited)
+    Ok(verified)
 }
 
 /// Returns copies of `value` with one mutation each, paired with its JSON path (prefixed by
@@ -140,9 +140,9 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
 /// The control case: rechaining alone doesn't make verification fail.
 #[test]
 fn the_unchanged_log_is_accepted() {
-    let audited = rechain_and_verify(&VerifiedState::default(), history()).unwrap();
+    let verified = rechain_and_verify(&VerifiedState::default(), history()).unwrap();
     let now = history().last().unwrap().time;
-    assert!(audited.authorized(transfer(5), 1, now).is_ok());
+    assert!(verified.authorized(transfer(5), 1, now).is_ok());
 }
 
 #[test]
@@ -166,16 +166,16 @@ fn what_users_and_signers_decide_cannot_be_altered() {
 /// those events for it.
 #[test]
 fn an_altered_command_must_match_its_events() {
-    let mut audited = VerifiedState::default();
+    let mut verified = VerifiedState::default();
     for recorded in history() {
         let RecordedEntry { time, command, events, .. } = recorded;
         for (path, other) in altered(command) {
-            let forged = entry(audited.head(), *time, &other, events);
-            let is_accepted = audited.clone().extend(&forged).is_ok();
-            let follow = decide(audited.state(), other, *time);
+            let forged = entry(verified.head(), *time, &other, events);
+            let is_accepted = verified.clone().extend(&forged).is_ok();
+            let follow = decide(verified.state(), other, *time);
             assert_eq!(is_accepted, follow.as_ref() == Ok(events), "{path} of {command:?}");
         }
-        audited.extend(recorded).unwrap();
+        verified.extend(recorded).unwrap();
     }
 }
 
@@ -211,14 +211,14 @@ fn forged_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
 
 #[test]
 fn the_events_of_a_command_cannot_be_changed() {
-    let mut audited = VerifiedState::default();
+    let mut verified = VerifiedState::default();
     for recorded in history() {
         let RecordedEntry { time, command, events, .. } = recorded;
         for others in forged_events(events) {
-            let forged = entry(audited.head(), *time, command, &others);
-            assert!(audited.clone().extend(&forged).is_err(), "{command:?} gave {others:?}");
+            let forged = entry(verified.head(), *time, command, &others);
+            assert!(verified.clone().extend(&forged).is_err(), "{command:?} gave {others:?}");
         }
-        audited.extend(recorded).unwrap();
+        verified.extend(recorded).unwrap();
     }
 }
 
@@ -235,12 +235,12 @@ fn no_entry_can_be_left_out() {
 
 #[test]
 fn no_entry_can_be_replayed() {
-    let mut audited = VerifiedState::default();
+    let mut verified = VerifiedState::default();
     for (place, recorded) in history().iter().enumerate() {
-        audited.extend(recorded).unwrap();
+        verified.extend(recorded).unwrap();
         for RecordedEntry { command, events, .. } in &history()[..=place] {
-            let twice = entry(audited.head(), recorded.time, command, events);
-            let read = audited.clone().extend(&twice);
+            let twice = entry(verified.head(), recorded.time, command, events);
+            let read = verified.clone().extend(&twice);
             assert!(read.is_err(), "{command:?} again after entry {}", place + 1);
         }
     }
@@ -248,15 +248,15 @@ fn no_entry_can_be_replayed() {
 
 #[test]
 fn entries_come_in_order_and_time_never_runs_backwards() {
-    let mut audited = VerifiedState::default();
-    audited.extend(&history()[0]).unwrap();
-    let skipped = audited.clone().extend(&history()[2]);
+    let mut verified = VerifiedState::default();
+    verified.extend(&history()[0]).unwrap();
+    let skipped = verified.clone().extend(&history()[2]);
     let first = history()[0].head.position;
     let third = history()[2].head.position;
     assert_eq!(skipped, Err(Violation::Order { position: third, head: first }));
     let mut early = history()[1].clone();
     early.time = Timestamp::from_micros(early.time.micros() - 1);
     assert!(
-        matches!(audited.extend(&early), Err(Violation::Unlawful { position, .. }) if position == early.head.position)
+        matches!(verified.extend(&early), Err(Violation::Unlawful { position, .. }) if position == early.head.position)
     );
 }

@@ -158,7 +158,7 @@ fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequest
     let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(at(ledger, from).lowest_nonce());
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
-    ledger.audited.authorized(transfer, 1, ledger.now).unwrap();
+    ledger.verified.authorized(transfer, 1, ledger.now).unwrap();
     let Command::RecordSigned { signed, .. } = signed(n, 1) else { unreachable!() };
     ledger.execute(Command::RecordSigned { transfer, signed }).unwrap();
     ledger.execute(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
@@ -428,14 +428,14 @@ fn utxos_are_consolidated_into_one_change_output() {
         let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
         (*wallet.funds.utxos().unwrap().free).clone()
     };
-    let coins: Vec<_> = free(&ledger).into_keys().collect();
+    let utxos: Vec<_> = free(&ledger).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { subtract_fee: true, destination: change, ..intent };
     let internal = InternalTransfer {
         from: AddressPath::OMNIBUS,
         to: LTC_WALLET,
         rotation: None,
-        utxos: coins,
+        utxos,
         allows: None,
     };
     let consolidation = InternalRequested { intent, internal };

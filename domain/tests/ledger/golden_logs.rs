@@ -94,14 +94,14 @@ fn audit(name: &str, text: &str) {
         let (position, rest) = line.split_once(' ').unwrap();
         let (time, payload) = rest.split_once(' ').unwrap();
         states.truncate(position.parse().unwrap());
-        let mut audited = states.last().unwrap().clone();
-        let entry = entry_with_payload(audited.head(), time.parse().unwrap(), payload.as_bytes());
-        if let Err(violation) = audited.extend(&entry) {
+        let mut verified = states.last().unwrap().clone();
+        let entry = entry_with_payload(verified.head(), time.parse().unwrap(), payload.as_bytes());
+        if let Err(violation) = verified.extend(&entry) {
             panic!(
                 "{name}, line {number}: {violation}. See docs/develop/protocol-versions.md\n{payload}"
             );
         }
-        states.push(audited);
+        states.push(verified);
     }
 }
 

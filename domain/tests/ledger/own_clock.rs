@@ -32,7 +32,7 @@ fn refusal(
     late: &LateRequests,
 ) -> Option<ErrorCode> {
     ledger
-        .audited
+        .verified
         .required_delay_by_own_clock(transfer(n), arrived_at, late)
         .err()
         .map(|refusal| refusal.code)
@@ -118,7 +118,7 @@ fn the_signer_imposes_the_time_lock_on_a_late_request() {
     ledger.execute(command).unwrap();
     let late = LateRequests::default();
     let waits =
-        |arrived_at| ledger.audited.required_delay_by_own_clock(transfer(1), arrived_at, &late);
+        |arrived_at| ledger.verified.required_delay_by_own_clock(transfer(1), arrived_at, &late);
     assert_eq!(waits(None), Ok(0), "the timestamp of a timely request is trusted");
     assert_eq!(waits(Some(ledger.now)), Ok(60));
 }

@@ -187,8 +187,8 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
     let intent = &attempts.request.intent;
     let paid = intent.amount.units();
     let change = match &ledger.state.wallets[&intent.wallet].active().unwrap().funds {
-        Funds::Utxos(coins) => {
-            let inputs = coins.reserved[&transfer(n)].values().map(|coin| coin.amount.units());
+        Funds::Utxos(utxo_set) => {
+            let inputs = utxo_set.reserved[&transfer(n)].values().map(|utxo| utxo.amount.units());
             Some(inputs.sum::<u128>().checked_sub(paid + 400)?)
         }
         Funds::Balance(_) => None,
@@ -198,8 +198,8 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
         && let Some(recorded) = attempts.complete.get(&attempt)
     {
         confirmed.transaction.clone_from(&recorded.signed.transaction);
-        for coin in change {
-            coin.outpoint.txid = confirmed.transaction.clone();
+        for utxo in change {
+            utxo.outpoint.txid = confirmed.transaction.clone();
         }
     }
     Some(command)
@@ -207,10 +207,10 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
 
 /// Splits a compound step into steps of one command each.
 fn expand(step: Step) -> Vec<Step> {
-    if let Step::SeeAgain(coins, n, amount) = step {
-        vec![Step::Revert(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
-    } else if let Step::Pay(n, coins, amount) = step {
-        [vec![Step::Request(n, coins, amount, INITIATOR)], vec![Step::Advance(n); 6]].concat()
+    if let Step::SeeAgain(is_utxo, n, amount) = step {
+        vec![Step::Revert(is_utxo, n), Step::Arrive(is_utxo, n, amount), Step::Credit(is_utxo, n)]
+    } else if let Step::Pay(n, is_utxo, amount) = step {
+        [vec![Step::Request(n, is_utxo, amount, INITIATOR)], vec![Step::Advance(n); 6]].concat()
     } else {
         vec![step]
     }
@@ -223,17 +223,19 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Wait(_) | Step::SeeAgain(..) | Step::Pay(..) => return None,
         Step::Find(n, attempt) => found(n, attempt),
         Step::Advance(n) => return next(ledger, n),
-        Step::Arrive(coins, n, amount) => {
-            let (deposit, seen) = seen(wallet(coins), n, amount);
+        Step::Arrive(is_utxo, n, amount) => {
+            let (deposit, seen) = seen(wallet(is_utxo), n, amount);
             Command::SeeDeposit { deposit, seen }
         }
-        Step::Credit(coins, n) => {
-            let (deposit, _) = seen(wallet(coins), n, 1);
+        Step::Credit(is_utxo, n) => {
+            let (deposit, _) = seen(wallet(is_utxo), n, 1);
             Command::CreditDeposit { deposit, confirmations: 3 }
         }
-        Step::Revert(coins, n) => Command::RevertDeposit { deposit: seen(wallet(coins), n, 1).0 },
-        Step::Request(n, coins, amount, initiator) => Command::RequestTransfer {
-            intent: intent(n, wallet(coins), amount),
+        Step::Revert(is_utxo, n) => {
+            Command::RevertDeposit { deposit: seen(wallet(is_utxo), n, 1).0 }
+        }
+        Step::Request(n, is_utxo, amount, initiator) => Command::RequestTransfer {
+            intent: intent(n, wallet(is_utxo), amount),
             proposal: transfer_proposal(n),
             initiator,
             expires_at: ledger.in_an_hour(),
@@ -366,11 +368,11 @@ pub(crate) fn check_money(ledger: &TestLedger) {
         let asset = active_wallet.network.native_asset();
         // Funds that a reorg removed after they were spent count as negative.
         let held = match &active_wallet.funds {
-            Funds::Utxos(coins) => {
-                assert!(coins.reserved.keys().all(is_under_way), "a reservation is left over");
-                let reserved = coins.reserved.values().flat_map(BTreeMap::values);
-                let listed = coins.free.values().chain(reserved).map(|coin| signed(coin.amount));
-                listed.sum::<i128>() - coins.gone.iter().map(|gone| utxos[gone]).sum::<i128>()
+            Funds::Utxos(utxo_set) => {
+                assert!(utxo_set.reserved.keys().all(is_under_way), "a reservation is left over");
+                let reserved = utxo_set.reserved.values().flat_map(BTreeMap::values);
+                let listed = utxo_set.free.values().chain(reserved).map(|utxo| signed(utxo.amount));
+                listed.sum::<i128>() - utxo_set.gone.iter().map(|gone| utxos[gone]).sum::<i128>()
             }
             Funds::Balance(balance) => {
                 assert!(balance.reserved.keys().all(is_under_way), "a reservation is left over");
@@ -441,7 +443,7 @@ proptest! {
         }
         prop_assert_eq!(&replayed, &ledger.state);
         prop_assert_eq!(replayed.digest().unwrap(), ledger.state.digest().unwrap());
-        prop_assert_eq!(ledger.audited.state().digest().unwrap(), ledger.state.digest().unwrap());
+        prop_assert_eq!(ledger.verified.state().digest().unwrap(), ledger.state.digest().unwrap());
         let (before, after) = counted_before_and_after(&ledger.history);
         // An epoch's claims are fixed at its opening, whatever happens afterwards.
         prop_assert_eq!(before, after);
@@ -460,12 +462,12 @@ proptest! {
     ) {
         let mut ledger = funded();
         let mut held = [0_u128; 2];
-        for (n, (coins, amount)) in (1..).zip(amounts) {
-            let outcome = ledger.execute(ledger.request(n, wallet(coins), amount));
+        for (n, (is_utxo, amount)) in (1..).zip(amounts) {
+            let outcome = ledger.execute(ledger.request(n, wallet(is_utxo), amount));
             // An allowed request has three events, and a refused one has two.
             let is_held = outcome.is_ok_and(|events| events.len() == 3);
             if is_held {
-                held[usize::from(coins)] += amount + 1_000;
+                held[usize::from(is_utxo)] += amount + 1_000;
             }
         }
         for (account, held) in [ETH_ACCOUNT, LTC_ACCOUNT].into_iter().zip(held) {

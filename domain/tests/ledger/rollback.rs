@@ -33,8 +33,8 @@ fn a_rollback_changes_the_logs_origin() {
     for number in 1..=2 {
         let certificate = ledger.certificate(number, &[ANN, CAT]);
         ledger.execute(Command::RollBackLog(certificate)).unwrap();
-        let standing = ledger.state.governance.in_force().unwrap();
-        assert_eq!(standing.origin(), format!("strongroom/{LOG}/{number}"));
+        let active_governance = ledger.state.governance.in_force().unwrap();
+        assert_eq!(active_governance.origin(), format!("strongroom/{LOG}/{number}"));
     }
     let account = LTC_ACCOUNT;
     let client = CLIENT;

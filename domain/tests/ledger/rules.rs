@@ -248,7 +248,7 @@ fn later_withdrawals_do_not_count_against_an_earlier_one() {
     // The approval has expired by now, so check it with a signer's clock that is a day behind.
     let earlier = ledger.now.micros() - DAY * 1_000_000;
     let now = Timestamp::from_micros(earlier);
-    ledger.audited.authorized(transfer(1), 1, now).map(drop).unwrap();
+    ledger.verified.authorized(transfer(1), 1, now).map(drop).unwrap();
 }
 
 /// A policy change by a security officer, and the code with which signers then refuse.

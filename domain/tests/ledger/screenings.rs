@@ -179,7 +179,7 @@ fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
-    let old = ledger.audited.authorized(transfer(1), 1, later).unwrap_err();
+    let old = ledger.verified.authorized(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.code, ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);

@@ -30,15 +30,15 @@ fn a_snapshot_gives_the_replayed_state_after_every_entry() {
 fn an_audit_continues_from_a_snapshot_after_every_entry() {
     let mut tried = BTreeSet::new();
     for history in histories() {
-        let mut audited = VerifiedState::default();
+        let mut verified = VerifiedState::default();
         for recorded in &history {
-            audited.extend(recorded).unwrap();
+            verified.extend(recorded).unwrap();
             if tried.insert((recorded.head.leaf, recorded.time)) {
-                let written = serde_json::to_vec(&audited).unwrap();
+                let written = serde_json::to_vec(&verified).unwrap();
                 // Continue with the deserialized state, so that it verifies the following entries.
                 let read: VerifiedState = serde_json::from_slice(&written).unwrap();
-                assert!(read == audited, "not the same after {recorded:?}");
-                audited = read;
+                assert!(read == verified, "not the same after {recorded:?}");
+                verified = read;
             }
         }
     }

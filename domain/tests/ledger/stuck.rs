@@ -733,7 +733,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
         ErrorCode::MaxFee,
     );
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
-    let authorized = ledger.audited.authorized(transfer(1), 2, ledger.now).unwrap();
+    let authorized = ledger.verified.authorized(transfer(1), 2, ledger.now).unwrap();
     assert_eq!(authorized.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(canceled(1, 2, 4_500, Vec::new())).unwrap();

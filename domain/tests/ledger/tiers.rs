@@ -153,8 +153,11 @@ fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
     ledger.refused(ledger.multisig_request(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
     let mut ledger = institution(&[1, 2], |_| ());
     ledger.execute(ledger.multisig_request(plan(), 0, proposal_id(1))).unwrap();
-    let standing = ledger.state.governance.in_force().unwrap();
-    assert_eq!((standing.witnesses(), standing.cosignatures(ledger.state.overlap(KEY))), (4, 4));
+    let active_governance = ledger.state.governance.in_force().unwrap();
+    assert_eq!(
+        (active_governance.witnesses(), active_governance.cosignatures(ledger.state.overlap(KEY))),
+        (4, 4)
+    );
 }
 
 #[test]

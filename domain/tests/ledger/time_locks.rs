@@ -54,9 +54,9 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
     ledger.wait(WAITS_S);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     let early = approved_at.plus_seconds(WAITS_S - 1);
-    let refusal = ledger.audited.authorized(transfer(1), 1, early).map(drop).unwrap_err();
+    let refusal = ledger.verified.authorized(transfer(1), 1, early).map(drop).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::TimeLock);
-    ledger.audited.authorized(transfer(1), 1, ledger.now).unwrap();
+    ledger.verified.authorized(transfer(1), 1, ledger.now).unwrap();
 }
 
 #[test]

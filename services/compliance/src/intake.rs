@@ -55,7 +55,7 @@ static STORING: Mutex<()> = Mutex::new(());
 
 /// The parts of the compliance server that these requests need.
 pub struct Intake {
-    pub entrance: SignInState,
+    pub sign_in_state: SignInState,
     pub custody: CustodyClient,
     pub store: ComplianceStore,
     /// Wakes the job that compares names.
@@ -144,7 +144,7 @@ impl Intake {
         socket: SocketAddr,
         request: Request,
     ) -> Result<(UserId, T), ApiError> {
-        let SignInState { sign_in, rates } = &self.entrance;
+        let SignInState { sign_in, rates } = &self.sign_in_state;
         let (parts, body) = request.into_parts();
         let Peer(address) = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
         let caller = sign_in.by_signature(&parts, address);

@@ -87,7 +87,7 @@ pub(super) fn start(
         checkpoint_cache,
         witnesses,
         signer: keys,
-        keeper: Arc::new(file),
+        store: Arc::new(file),
         settings: CheckpointSettings::default(),
     };
     Ok(Checkpoints::start(parts, worker))

@@ -217,8 +217,8 @@ async fn download(
     writer.finish()?;
     // The rules accept new log keys only with a quorum's approval, so a signer can't name a key of its own. The same key
     // may also have been replaced by these entries, and then it proves nothing any more.
-    let audited = audit(log.as_ref(), path).await?;
-    let governance = audited.state().governance.in_force()?;
+    let verified = audit(log.as_ref(), path).await?;
+    let governance = verified.state().governance.in_force()?;
     // Later names are tried first. With an invented one, an attacker of replaced keys would come before the honest signers.
     if claim.signed.name_number == governance.rollbacks && claim.signed.is_valid_under(governance) {
         return Ok(governance.clone());

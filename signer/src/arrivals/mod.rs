@@ -238,10 +238,10 @@ impl Arrivals {
     ) {
         let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), recorded, now);
         if self.counts_from_arrival(&wait, now) {
-            let sight =
+            let seen_at =
                 SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
             let requested = usage::CountedRequest::from_event(requested, recorded.time);
-            self.late.note(&state.usage, requested, sight, now_lower_bound(recorded, now));
+            self.late.note(&state.usage, requested, seen_at, now_lower_bound(recorded, now));
         }
     }
 

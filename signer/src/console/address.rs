@@ -44,7 +44,7 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), BoxError> {
         (None, None) => return Err("add --index or --address".into()),
     };
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
-    let state = opened.audited.state();
+    let state = opened.verified.state();
     let wallet = WalletKey::from_state(state, arguments.wallet)?;
     let own_public_key = public_key(&opened, wallet.key, wallet.active)?;
     let own_address = wallet.derive(&own_public_key, &query)?;

@@ -186,7 +186,7 @@ fn confirmation(
     commitment: &[Bytes],
     epoch: u32,
 ) -> Result<BackedUp, BoxError> {
-    let state = opened.audited.state();
+    let state = opened.verified.state();
     let governance = state.governance.in_force()?;
     let is_unknown = |id: &&UserId| !governance.users.contains_key(id);
     if let Some(unknown_user) = arguments.officers.iter().find(is_unknown) {

@@ -38,7 +38,7 @@ pub(crate) struct OpenedSigner {
     pub(crate) sealer: Sealer,
     pub(crate) stores: KeyStores,
     /// The state derived from this host's copy of the event log, which may lack the newest entries.
-    pub(crate) audited: VerifiedState,
+    pub(crate) verified: VerifiedState,
     /// Every backup recorded in that copy, by key. The state keeps only each signer's latest one.
     backups: BTreeMap<KeyId, Vec<BackedUp>>,
 }
@@ -51,14 +51,14 @@ impl OpenedSigner {
         let source = stores.source(&config.sealing)?;
         let (identity, sealer) = Identity::open_under(&config.data, &source)?;
         let mut backups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let audited = read_copy(&config.data, &identity.pinned(genesis), |recorded| {
+        let verified = read_copy(&config.data, &identity.pinned(genesis), |recorded| {
             for event in &recorded.events {
                 if let (Stream::Key(key), Event::Key(KeyEvent::BackedUp(backup))) = event {
                     backups.entry(*key).or_default().push(backup.clone());
                 }
             }
         })?;
-        Ok(Self { config, identity, sealer, stores, audited, backups })
+        Ok(Self { config, identity, sealer, stores, verified, backups })
     }
 
     fn id(&self) -> SignerId {
@@ -82,7 +82,7 @@ impl OpenedSigner {
 
     /// Returns a key that the log shows as generated, even if it is quarantined.
     pub(crate) fn active(&self, key: KeyId) -> Result<&ActiveKey, BoxError> {
-        let logged_key = self.audited.state().keys.get(&key);
+        let logged_key = self.verified.state().keys.get(&key);
         Ok(logged_key.ok_or("this signer's log doesn't contain that key")?.existing()?)
     }
 }

@@ -136,7 +136,7 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), BoxError> {
         officers: typing::officers(backup, &shards),
         signature: Bytes::default(),
     };
-    let log = opened.audited.state().governance.in_force()?.log;
+    let log = opened.verified.state().governance.in_force()?.log;
     let text = approval_message::drill(log, arguments.key, &drill);
     drill.signature = opened.identity.sign_text(&text);
     write_confirmation(&arguments.confirmation, &drill)?;

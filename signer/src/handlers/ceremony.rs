@@ -13,7 +13,7 @@ use strongroom_domain::{
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
-use crate::{evidence::RequiredPositions, sealing::SealingPublic};
+use crate::{required_positions::RequiredPositions, sealing::SealingPublic};
 
 impl Signer {
     /// Returns a key's ceremony and this signer's participant number.
@@ -28,7 +28,7 @@ impl Signer {
         let mut follower = self.follower_mut();
         // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
         let logged = logged_key(state, key)?;
         let Key::Ceremony(ceremony) = logged else {
             return refuse(
@@ -37,7 +37,7 @@ impl Signer {
             );
         };
         strongroom_domain::check_trusted(state, &ceremony.plan.participants)?;
-        let position = position(follower.evidence(), key);
+        let position = position(follower.required_positions(), key);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         Ok((ceremony.clone(), ceremony.plan.index_of(self.id).ok_or_else(not_a_participant)?))
     }
@@ -49,7 +49,7 @@ impl Signer {
         public_key: Bytes,
         package: Bytes,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let log = self.follower().audited()?.state().governance.in_force()?.log;
+        let log = self.follower().verified()?.state().governance.in_force()?.log;
         let text = approval_message::confirmation(log, key, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
         let confirmed =
@@ -64,7 +64,7 @@ impl Signer {
         signer: SignerId,
     ) -> Result<SealingPublic, SignerRequestError> {
         let follower = self.follower();
-        let governance = follower.audited()?.state().governance.in_force()?;
+        let governance = follower.verified()?.state().governance.in_force()?;
         let Some(enrolled) = governance.signers.get(&signer) else {
             return refuse(ErrorCode::SignerState, reasons::signer_not_enrolled(signer));
         };

@@ -26,7 +26,7 @@ use super::{
     refuse, unavailable,
 };
 use crate::{
-    evidence::RequiredPositions,
+    required_positions::RequiredPositions,
     shares::ShareName,
     threshold::{
         self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,

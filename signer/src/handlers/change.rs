@@ -123,7 +123,7 @@ impl Signer {
         let mut follower = self.follower_mut();
         // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
 
         let key_refusal = |refusal: Refusal| Refusal::new(ErrorCode::SignerKey, refusal.reason);
         let active = logged_key(state, key)?.existing().map_err(key_refusal)?;
@@ -136,7 +136,7 @@ impl Signer {
         let change = active.change_in_progress(epoch).map_err(key_refusal)?;
         let log = state.governance.in_force()?.log;
         strongroom_domain::check_trusted(state, change.participants.values())?;
-        let position = follower.evidence().for_change(key, round);
+        let position = follower.required_positions().for_change(key, round);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         match change.index_of(self.id) {
             Some(participant) => {

@@ -18,7 +18,7 @@ use super::{
     Signer, SignerRequestError, corrupt, logged_key, not_a_participant, refuse,
     restoring::require_not_restoring, unavailable,
 };
-use crate::evidence::RequiredPositions;
+use crate::required_positions::RequiredPositions;
 
 impl Signer {
     pub(super) fn hsm(&self) -> Result<&TimedHsm, SignerRequestError> {
@@ -103,7 +103,7 @@ impl Signer {
     /// Checks that this signer can currently use a key, by signing a challenge in the device or by
     /// decrypting the key's file.
     pub(super) fn probe(&self, key: KeyId) -> Result<SignerResponse, SignerRequestError> {
-        let active = logged_key(self.follower().audited()?.state(), key)?.active()?.clone();
+        let active = logged_key(self.follower().verified()?.state(), key)?.active()?.clone();
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         // A signer that can't write its journal can't sign, even if its keys work.
         self.signing_history.check_writable()?;

@@ -184,7 +184,7 @@ impl Signer {
         signing_history.read(read_at, follower.arrivals().newest());
         signing_history.record_arrivals(follower.unwritten_arrivals())?;
         // Nothing more can be signed for transfers that have ended.
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
         signing_history.retain(|id| !state.has_ended(id));
         snapshot::write_if_due(&directory, &sealer, &mut follower);
         Ok(Self {

@@ -27,7 +27,7 @@ use super::{
     Signer, SignerRequestError, corrupt, device::challenge, invalid_signature, not_a_participant,
     raw_signature, refuse, unavailable,
 };
-use crate::{check::CheckedAttempt, cosigner::Cosigner, evidence::RequiredPositions};
+use crate::{check::CheckedAttempt, cosigner::Cosigner, required_positions::RequiredPositions};
 
 /// The epoch in a seed file's name. It is constant, because a cosigner's key is never refreshed.
 const SEED_EPOCH: u32 = 1;
@@ -55,8 +55,8 @@ impl Signer {
     /// Returns whether `key` is a multisig key whose ceremony is in progress.
     pub(super) fn is_multisig(&self, key: KeyId) -> bool {
         let follower = self.follower();
-        let audited = follower.audited();
-        let logged_key = audited.ok().and_then(|audited| audited.state().keys.get(&key));
+        let verified = follower.verified();
+        let logged_key = verified.ok().and_then(|verified| verified.state().keys.get(&key));
         let Some(Key::Ceremony(ceremony)) = logged_key else { return false };
         script_type(ceremony.plan.protocol).is_some()
     }

@@ -92,7 +92,7 @@ impl Signer {
 
     /// Runs `read` on the verified state. Fails if the log follower has halted.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, OfflineSessionError> {
-        Ok(read(self.follower().audited().map_err(SignerRequestError::from)?.state()))
+        Ok(read(self.follower().verified().map_err(SignerRequestError::from)?.state()))
     }
 
     /// Renders a reason for the custodians, with the names and token decimals in this signer's log.
@@ -188,7 +188,7 @@ impl Signer {
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
         let governance = state.governance.in_force()?;
         if !governance.is_offline(self.id) {
             let reason = reasons::signer_not_listed_as_air_gapped();
@@ -265,7 +265,7 @@ impl Signer {
         screen: &mut Screen<'_>,
     ) -> Result<Decision, OfflineSessionError> {
         let follower = self.follower();
-        let state = follower.audited().map_err(SignerRequestError::from)?.state();
+        let state = follower.verified().map_err(SignerRequestError::from)?.state();
         let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
         let Some(attempts) = attempts else { return Ok(Decision::Leave) };
         let (description, confirmation) = describe_payment(state, attempts);
@@ -369,7 +369,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
         },
         |votes| {
             let approvers: Vec<_> = votes.approvals.keys().map(ToString::to_string).collect();
-            (approval_message::question(state, votes), approvers.join(", "))
+            (approval_message::describe_action(state, votes), approvers.join(", "))
         },
     );
     let fee_text = tokens.quantity(fee, native);

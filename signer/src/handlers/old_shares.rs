@@ -29,24 +29,24 @@ impl Signer {
     /// Destroys this signer's obsolete shares of all keys. Failures are retried at the next
     /// checkpoint.
     pub(super) fn destroy_old_shares(&self, follower: &Follower) {
-        let Ok(audited) = follower.audited() else { return };
-        for (key, logged_key) in &audited.state().keys {
+        let Ok(verified) = follower.verified() else { return };
+        for (key, logged_key) in &verified.state().keys {
             let Ok(active) = logged_key.existing() else { continue };
             // No share change was ever requested, so only the initial shares exist.
             if active.epochs_asked < 2 {
                 continue;
             }
-            let evidence = follower.evidence();
-            let overlap = audited.state().overlap(*key);
+            let required_positions = follower.required_positions();
+            let overlap = verified.state().overlap(*key);
             let is_cosigned = |position| follower.require_cosigned(position, overlap).is_ok();
             // A cosignature that covers the last change covers all earlier ones too.
-            if !evidence.last_share_change(*key).is_some_and(is_cosigned) {
+            if !required_positions.last_share_change(*key).is_some_and(is_cosigned) {
                 continue;
             }
             let is_participant =
                 active.index_of(self.id).is_some() || is_restored_to(active, self.id);
             let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
-                && evidence.last_proof_of_possession(*key).is_some_and(is_cosigned);
+                && required_positions.last_proof_of_possession(*key).is_some_and(is_cosigned);
             for epoch in unneeded_epochs(active, is_participant, is_proven) {
                 self.destroy_share(*key, epoch);
             }

@@ -20,7 +20,7 @@ use super::{
     RoundMessages, Signer, SignerRequestError, invalid_signature, logged_key, not_a_participant,
     raw_signature, refuse, restoring::require_not_restoring,
 };
-use crate::evidence::RequiredPositions;
+use crate::required_positions::RequiredPositions;
 
 impl Signer {
     /// Runs one round of a proof of possession, if the log shows that the shares of `epoch` need
@@ -43,7 +43,9 @@ impl Signer {
             let log = state.governance.in_force()?.log;
             Ok(approval_message::proof_of_possession(log, key, epoch, active.proof_identity()))
         };
-        let position = |evidence: &RequiredPositions| evidence.for_proof_of_possession(key);
+        let position = |required_positions: &RequiredPositions| {
+            required_positions.for_proof_of_possession(key)
+        };
         let (active, text) = self.key_to_prove(key, position, write_message)?;
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Threshold, _) => {
@@ -129,7 +131,7 @@ impl Signer {
         let mut follower = self.follower_mut();
         // Flush first, so that a crash can't lose the entries that this request relies on.
         follower.commit()?;
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
         let logged = logged_key(state, key)?;
         let Key::Active(active) = logged else {
             return refuse(
@@ -138,7 +140,7 @@ impl Signer {
             );
         };
         let message = write_message(state, active)?;
-        let position = position(follower.evidence());
+        let position = position(follower.required_positions());
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         require_not_restoring(active, self.id)?;

@@ -44,7 +44,7 @@ impl Signer {
 
     fn followed_log(&self) -> Option<LogId> {
         let follower = self.follower();
-        let governance = follower.audited().ok()?.state().governance.in_force().ok()?;
+        let governance = follower.verified().ok()?.state().governance.in_force().ok()?;
         Some(governance.log)
     }
 }

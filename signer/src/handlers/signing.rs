@@ -68,21 +68,21 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
     ) -> Result<CheckedAttempt, SignerRequestError> {
-        let audited = follower.audited()?;
-        let attempts = logged_transfer(audited.state(), transfer)?.attempts();
+        let verified = follower.verified()?;
+        let attempts = logged_transfer(verified.state(), transfer)?.attempts();
         let was_in_time =
             attempts.is_some_and(|attempts| self.was_recorded_in_time(transfer, attempts));
         let now = self.now();
         let authorized = if was_in_time {
-            audited.authorized_again(transfer, attempt, now)?
+            verified.authorized_again(transfer, attempt, now)?
         } else {
-            audited.authorized(transfer, attempt, now)?
+            verified.authorized(transfer, attempt, now)?
         };
         // Without recent cosignatures, the server could withhold newer entries, such as a freeze.
-        let position = follower.evidence().for_transfer(transfer);
+        let position = follower.required_positions().for_transfer(transfer);
         follower.require_recently_cosigned(
             position,
-            audited.state().overlap(authorized.attempt().key),
+            verified.state().overlap(authorized.attempt().key),
             now,
         )?;
         let cancels = authorized.attempts().returns == Some(ReturnPurpose::Cancellation);
@@ -92,7 +92,7 @@ impl Signer {
             let own_delay_s = if skips_limits {
                 0
             } else {
-                require_own_time_limits(follower, audited, intent, now)?
+                require_own_time_limits(follower, verified, intent, now)?
             };
             // The server timestamps the entries, so time locks also count from their arrival here.
             follower.arrivals().require_waited(intent.transfer, delay_s.max(own_delay_s), now)
@@ -109,7 +109,7 @@ impl Signer {
         require_not_restoring(authorized.key(), self.id)?;
         // Otherwise funds could move to a wallet whose key is lost.
         if let Some((receiving, _)) = authorized.receiver()
-            && follower.evidence().last_proof_of_possession(receiving.key).is_none()
+            && follower.required_positions().last_proof_of_possession(receiving.key).is_none()
         {
             return refuse(ErrorCode::KeyUnproven, reasons::signer_receiver_key_unproven());
         }
@@ -140,7 +140,7 @@ impl Signer {
         transfer: TransferId,
     ) -> Result<SignerResponse, SignerRequestError> {
         let follower = self.follower();
-        let state = follower.audited()?.state();
+        let state = follower.verified()?.state();
         let logged = logged_transfer(state, transfer)?;
         // A finished transfer's signing history is pruned. If the transfer is finished only in this
         // signer's log, an abstention could be misused in a log where it is still open.
@@ -152,7 +152,7 @@ impl Signer {
         }
         // No key is used, so a majority of witnesses (an overlap of 1) suffices, however old the
         // cosignatures.
-        follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
+        follower.require_cosigned(follower.required_positions().for_transfer(transfer), 1)?;
         let log = state.governance.in_force()?.log;
         // Keep the follower locked, so that the transfer's signing history can't be pruned
         // meanwhile.
@@ -190,12 +190,12 @@ impl Signer {
 /// timestamps the entries. Returns the required delay after approval, in seconds.
 fn require_own_time_limits(
     follower: &Follower,
-    audited: &VerifiedState,
+    verified: &VerifiedState,
     intent: &Intent,
     now: Timestamp,
 ) -> Result<u64, Refusal> {
     let arrivals = follower.arrivals();
-    let state = audited.state();
+    let state = verified.state();
     let policy = &state.governance.in_force()?.policy;
     // If the destination is only allowed by an `any` entry, that entry must have cooled off.
     let listed = policy.listed(intent.network(), &intent.destination);
@@ -203,7 +203,7 @@ fn require_own_time_limits(
     arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
     let delay_s =
-        audited.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
+        verified.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
     // Arrivals aren't recorded for timely approvals without a delay, so check the approval's own
     // timestamp too.
     let request = state.transfers.get(&intent.transfer).and_then(Transfer::request);

@@ -132,7 +132,7 @@ fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
 /// Returns the governance configuration in force. Fails until a pending rollback entry has been
 /// applied, because it changes the log's name (the checkpoint origin).
 fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRequestError> {
-    let governance = follower.audited()?.state().governance.in_force()?;
+    let governance = follower.verified()?.state().governance.in_force()?;
     if follower.awaits_rollback() {
         return refuse(ErrorCode::SignerLogBehind, reasons::signer_log_lacks_rollback());
     }

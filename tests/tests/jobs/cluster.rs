@@ -104,7 +104,7 @@ impl SignerCluster {
             checkpoint_cache,
             witnesses: signers.witnesses(bus),
             signer: Arc::<LogSigner>::clone(&self.log_signer),
-            keeper: Arc::<LogSigner>::clone(&self.log_signer),
+            store: Arc::<LogSigner>::clone(&self.log_signer),
             settings: CheckpointSettings::default(),
         };
         let checkpoints = Checkpoints::start(parts, worker);

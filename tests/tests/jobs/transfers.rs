@@ -579,10 +579,10 @@ fn sign(hash: [u8; 32], nonce: u8) -> [u8; 64] {
 fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
     let now = bus.now();
     bus.read(|state| {
-        let case = chains::TransferContext::from_state(state, transfer).unwrap();
-        let payloads = chains::check(&case, now).unwrap().sign;
+        let context = chains::TransferContext::from_state(state, transfer).unwrap();
+        let payloads = chains::check(&context, now).unwrap().sign;
         let sign = |payload: &SigningPayload| sign(payload.hash().unwrap(), nonce);
-        case.assemble(&payloads.iter().map(sign).collect::<Vec<_>>()).unwrap()
+        context.assemble(&payloads.iter().map(sign).collect::<Vec<_>>()).unwrap()
     })
 }
 

@@ -202,8 +202,8 @@ impl Append {
 
 /// The latest time that the policy allows.
 fn expiry(state: &State, now: Timestamp) -> Timestamp {
-    let standing = state.governance.in_force().unwrap();
-    now.plus_seconds(standing.policy.proposal_lifetime_s)
+    let active_governance = state.governance.in_force().unwrap();
+    now.plus_seconds(active_governance.policy.proposal_lifetime_s)
 }
 
 fn propose(state: &State, question: u8, subject: Subject, now: Timestamp) -> Command {

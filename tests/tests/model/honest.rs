@@ -340,8 +340,8 @@ impl Honest {
         let (_, tx) = attempt(log.state(), ONLY_TRANSFER)?;
         let life = log.reading.life(ONLY_TRANSFER);
         let current = list(current);
-        let mut turns = SignerSelection::default();
-        turns.failed(&current, &ids(suspects));
+        let mut selection = SignerSelection::default();
+        selection.failed(&current, &ids(suspects));
         let next = next_attempt(FailedSigning {
             participants: &list(0b111),
             threshold: 2,
@@ -350,7 +350,7 @@ impl Honest {
             unable_signers: &members(0b111 & !moment.up)
                 .map(|number| (cast::signer(number), reasons::connection_broken()))
                 .collect(),
-            next: turns.choose(&list(moment.up & !life.refused), 2).as_deref(),
+            next: selection.choose(&list(moment.up & !life.refused), 2).as_deref(),
             failures: u32::from(tries),
             has_expired: !life.returns && log.reading.is_over(ONLY_TRANSFER, moment.tick),
         });

@@ -76,14 +76,14 @@ impl Ground {
 /// The state of a log. It is audited unless a flaw skips the audit.
 #[derive(Clone)]
 enum Fold {
-    Audited(Box<VerifiedState>),
+    Verified(Box<VerifiedState>),
     Believed(Box<State>),
 }
 
 impl Fold {
     fn state(&self) -> &State {
         match self {
-            Self::Audited(audited) => audited.state(),
+            Self::Verified(verified) => verified.state(),
             Self::Believed(state) => state,
         }
     }
@@ -117,8 +117,8 @@ impl Log {
     pub(crate) fn refusal(&self, transfer: u8, now: Timestamp) -> Option<Refusal> {
         let (number, _) = attempt(self.state(), transfer)?;
         match &self.fold {
-            Fold::Audited(audited) => {
-                audited.authorized(cast::transfer(transfer), number, now).err()
+            Fold::Verified(verified) => {
+                verified.authorized(cast::transfer(transfer), number, now).err()
             }
             Fold::Believed(_) => None,
         }
@@ -127,8 +127,8 @@ impl Log {
     /// Adds an entry. If the product's code can't read it, [`Self::wrong`] says why.
     fn write(&mut self, recorded: &RecordedEntry, flaw: Option<Flaw>) {
         let written = match &mut self.fold {
-            Fold::Audited(audited) => {
-                audit(audited, recorded).map_err(|violation| violation.to_string())
+            Fold::Verified(verified) => {
+                audit(verified, recorded).map_err(|violation| violation.to_string())
             }
             Fold::Believed(state) => state.evolve(recorded).map_err(|error| error.to_string()),
         };
@@ -178,11 +178,11 @@ impl Log {
         let (number, tx) = attempt(state, transfer)?;
         let believes = flaw == Some(Flaw::BelievesTheLog);
         let asks = |tick: u8, again: bool| match &self.fold {
-            Fold::Audited(audited) if !believes => {
-                let audited = self.blind.as_ref().unwrap_or(audited);
-                authorizes(audited, id, number, time(tick), again)
+            Fold::Verified(verified) if !believes => {
+                let verified = self.blind.as_ref().unwrap_or(verified);
+                authorizes(verified, id, number, time(tick), again)
             }
-            Fold::Audited(_) | Fold::Believed(_) => believes,
+            Fold::Verified(_) | Fold::Believed(_) => believes,
         };
         let allowed = ticks(|tick| match flaw {
             Some(Flaw::IgnoresExpiry) => asks(tick, true),
@@ -222,14 +222,14 @@ impl Log {
         let spends = transaction::members(tx.utxos).map(cast::outpoint);
         let spends: Vec<_> = spends.collect();
         let utxos = mine.is_some_and(|mine| mine.keys().eq(spends.iter()));
-        let Fold::Audited(audited) = &self.fold else {
+        let Fold::Verified(verified) = &self.fold else {
             return Fits { effect: tx.pays == Pays::Payee, utxos };
         };
-        let audited = self.blind.as_ref().unwrap_or(audited);
+        let verified = self.blind.as_ref().unwrap_or(verified);
         // Only the attempt is checked here, not the time, so any tick at which it is allowed will
         // do.
         let authorized = (0..TICKS)
-            .find_map(|tick| audited.authorized_again(id, attempt.attempt, time(tick)).ok());
+            .find_map(|tick| verified.authorized_again(id, attempt.attempt, time(tick)).ok());
         let realizes = |authorized: SignableAttempt<'_>| {
             let does = match authorized.attempts().returns {
                 None => tx.realizes(authorized.intent()),
@@ -242,16 +242,16 @@ impl Log {
 }
 
 fn authorizes(
-    audited: &VerifiedState,
+    verified: &VerifiedState,
     id: TransferId,
     number: u32,
     now: Timestamp,
     again: bool,
 ) -> bool {
     if again {
-        audited.authorized_again(id, number, now).is_ok()
+        verified.authorized_again(id, number, now).is_ok()
     } else {
-        audited.authorized(id, number, now).is_ok()
+        verified.authorized(id, number, now).is_ok()
     }
 }
 
@@ -284,7 +284,7 @@ pub(crate) struct Logs {
 impl Logs {
     /// Starts with the funded log.
     pub(crate) fn new(flaw: Option<Flaw>, locked: bool) -> Self {
-        let fold = Fold::Audited(Box::default());
+        let fold = Fold::Verified(Box::default());
         let mut log = Log {
             fold,
             blind: (flaw == Some(Flaw::IgnoresFreezes)).then(Box::default),
@@ -338,10 +338,10 @@ impl Logs {
         }
         let unaudited = self.flaw.is_some_and(Flaw::is_unaudited);
         let fold = match (&log.fold, append) {
-            (Fold::Audited(audited), Append::SayApproved { .. } | Append::FailUnheard { .. })
+            (Fold::Verified(verified), Append::SayApproved { .. } | Append::FailUnheard { .. })
                 if unaudited =>
             {
-                Fold::Believed(Box::new(audited.state().clone()))
+                Fold::Believed(Box::new(verified.state().clone()))
             }
             (fold, _) => fold.clone(),
         };
@@ -363,6 +363,6 @@ impl Logs {
 }
 
 /// Applies an entry without checking its content, because the model has placeholders instead of transactions.
-fn audit(audited: &mut VerifiedState, recorded: &RecordedEntry) -> Result<(), Violation> {
-    audited.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
+fn audit(verified: &mut VerifiedState, recorded: &RecordedEntry) -> Result<(), Violation> {
+    verified.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
 }

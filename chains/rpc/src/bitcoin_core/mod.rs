@@ -180,7 +180,10 @@ impl ChainNode for BitcoinNode {
         Box::pin(transaction::spender(self, spent, since))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(unspent::scan(self, scope.addresses))
     }
 
@@ -188,7 +191,7 @@ impl ChainNode for BitcoinNode {
         Box::pin(unspent::look_up(self, outpoints))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(unspent::progress(self))
     }
 }

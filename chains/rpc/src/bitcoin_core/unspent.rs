@@ -132,7 +132,7 @@ pub(super) async fn look_up(
     Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
 }
 
-/// See [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
+/// See [`ChainNode::balances_progress`](crate::ChainNode::balances_progress).
 pub(super) async fn progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
     match scan_progress(node).await {
         Err(error) if is_unsupported(&error) => node.progress.response().await,

@@ -29,7 +29,7 @@ const PAGE_SIZE: usize = 100;
 pub struct CardanoNode {
     rpc: Transport,
     network: Network,
-    /// The progress of [`ChainNode::holdings`].
+    /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
 
@@ -187,11 +187,14 @@ impl ChainNode for CardanoNode {
         Box::pin(self.find_spender(spends, height))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.utxos(scope))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.response()
     }
 }

@@ -105,11 +105,14 @@ impl WalletScan {
             recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
         let scanner = Arc::clone(&node);
         let response: NodeFuture<'static, _> = Box::pin(async move {
-            if let Some(holdings) = scanner.look_up(&utxos).await? {
-                return Ok(Some((holdings, true)));
+            if let Some(on_chain_balances) = scanner.look_up(&utxos).await? {
+                return Ok(Some((on_chain_balances, true)));
             }
             let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
-            Ok(scanner.holdings(scope).await?.map(|holdings| (holdings, false)))
+            Ok(scanner
+                .on_chain_balances(scope)
+                .await?
+                .map(|on_chain_balances| (on_chain_balances, false)))
         });
         Some(Self { network, node, booked, unbooked, recorded, owners, response })
     }
@@ -119,11 +122,11 @@ impl WalletScan {
     pub async fn compare(
         self,
         log: &impl ReadState,
-        holdings: OnChainBalances,
+        on_chain_balances: OnChainBalances,
         required: u32,
     ) -> Result<ScanResult, NodeError> {
         let Self { network, node, booked, unbooked: mut transfers, recorded, owners, .. } = self;
-        let OnChainBalances { at: block, held, unreadable } = holdings;
+        let OnChainBalances { at: block, held, unreadable } = on_chain_balances;
         let mut by_wallet: BTreeMap<WalletId, Vec<OnChainBalance>> = BTreeMap::new();
         for held in held {
             if let Some(wallet) = owners.get(&held.address) {

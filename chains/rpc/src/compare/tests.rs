@@ -250,8 +250,8 @@ fn each_asset_of_a_utxo_is_compared() {
     let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
     log.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, CONFIRMED) };
-    let gaps = |holdings: &[OnChainBalance]| {
-        let results = log.compare_all(&log.recorded(), holdings);
+    let gaps = |on_chain_balances: &[OnChainBalance]| {
+        let results = log.compare_all(&log.recorded(), on_chain_balances);
         results.iter().map(DiscrepancyKind::gap).collect::<Vec<_>>()
     };
     assert_eq!(gaps(&[held(ada, 500), held(usdx, 7)]), [Gap::None, Gap::None]);
@@ -317,9 +317,9 @@ fn events_during_a_scan_cause_no_discrepancy() {
     log.utxo(2, 70);
     log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     log.wallet(UtxosSpent { transfer: TRANSFER });
-    let holdings = [utxo(1, 500, CONFIRMED), utxo(2, 70, CONFIRMED)];
-    assert_eq!(log.compare(&recorded, &holdings).gap(), Gap::None);
-    assert_eq!(log.compare(&recorded, &holdings[..1]).gap(), Gap::None);
+    let on_chain_balances = [utxo(1, 500, CONFIRMED), utxo(2, 70, CONFIRMED)];
+    assert_eq!(log.compare(&recorded, &on_chain_balances).gap(), Gap::None);
+    assert_eq!(log.compare(&recorded, &on_chain_balances[..1]).gap(), Gap::None);
 }
 
 /// The snapshot is copied in batches (`COPY_BATCH` is 2 in tests). A UTXO that is reserved between
@@ -336,9 +336,9 @@ fn events_between_copy_batches_cause_no_discrepancy() {
     log.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
     while recorded.copy_utxos(&log.0, WALLET) {}
     let utxos = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
-    let holdings = utxos.map(|(n, amount)| utxo(n, amount, CONFIRMED));
-    assert_eq!(log.compare(&recorded, &holdings).gap(), Gap::None);
-    let lacks = log.compare(&recorded, &holdings[..5]).gap();
+    let on_chain_balances = utxos.map(|(n, amount)| utxo(n, amount, CONFIRMED));
+    assert_eq!(log.compare(&recorded, &on_chain_balances).gap(), Gap::None);
+    let lacks = log.compare(&recorded, &on_chain_balances[..5]).gap();
     assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
 }
 
@@ -413,8 +413,9 @@ fn a_surplus_names_its_address_unless_there_are_several() {
     };
     let own: Address = "rltc1qours".parse().unwrap();
     let surplus_address = |own_chain, client_chain| {
-        let holdings = [at(&own, own_chain), at(&client, client_chain)];
-        let DiscrepancyKind::Balance { address, .. } = log.compare(&log.recorded(), &holdings)
+        let on_chain_balances = [at(&own, own_chain), at(&client, client_chain)];
+        let DiscrepancyKind::Balance { address, .. } =
+            log.compare(&log.recorded(), &on_chain_balances)
         else {
             panic!()
         };
@@ -471,8 +472,8 @@ fn each_asset_of_a_wallet_is_compared_separately() {
     let held =
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let other: Asset = "ethereum-dev/dai".parse().unwrap();
-    let holdings = [held(ETH, 900), held(other, 7)];
-    let compared = log.compare_all(&log.recorded(), &holdings);
+    let on_chain_balances = [held(ETH, 900), held(other, 7)];
+    let compared = log.compare_all(&log.recorded(), &on_chain_balances);
     let gaps: BTreeMap<String, Gap> =
         compared.iter().map(|result| (result.about().to_string(), result.gap())).collect();
     let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
@@ -495,8 +496,8 @@ fn an_overflowing_surplus_of_unsolicited_items_saturates() {
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let client =
         OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
-    let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
-    let compared = log.compare_all(&log.recorded(), &holdings);
+    let on_chain_balances = [held(ETH, 900), held(sword, u128::MAX), client];
+    let compared = log.compare_all(&log.recorded(), &on_chain_balances);
     let gaps: Vec<_> = compared.iter().map(DiscrepancyKind::gap).collect();
     assert_eq!(gaps, [Gap::None, Gap::More(Amount::new(u128::MAX))]);
 }
@@ -507,8 +508,8 @@ fn on_chain_totals_are_summed_per_wallet_and_asset() {
     let held =
         |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     // A token can be at several addresses of the wallet.
-    let holdings = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
-    let on_chain = totals(&[(WALLET, holdings)].into());
+    let on_chain_balances = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
+    let on_chain = totals(&[(WALLET, on_chain_balances)].into());
     let expected = [((WALLET, ETH), Amount::new(900)), ((WALLET, usdc), Amount::new(40))];
     assert_eq!(on_chain, expected.into());
 }

@@ -43,7 +43,7 @@ const RECEIPT: &str = "eth_getTransactionReceipt";
 pub struct EthereumNode {
     rpc: Transport,
     chain: Chain,
-    /// The progress of [`ChainNode::holdings`].
+    /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
 
@@ -240,26 +240,26 @@ impl EthereumNode {
         let network = self.chain.network;
         let fungible: Vec<_> =
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
-        let mut holdings = OnChainBalances::at(BlockRef { height, hash });
+        let mut on_chain_balances = OnChainBalances::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let native = Amount::new(self.balance(address, height).await?);
-            holdings.add(address, network.native_asset(), Some(native));
+            on_chain_balances.add(address, network.native_asset(), Some(native));
             for (asset, token) in &fungible {
                 let balance = token::balance(self, token, None, address, height).await?;
-                holdings.add(address, *asset, balance);
+                on_chain_balances.add(address, *asset, balance);
             }
             for item in items.get(address).into_iter().flatten() {
                 let Some(token) = tokens.get(*item) else { continue };
                 let balance = token::balance(self, token, item.item(), address, height).await?;
-                holdings.add(address, *item, balance);
+                on_chain_balances.add(address, *item, balance);
             }
         }
         // Balances are read by height, so a reorg in between would mix two blocks.
-        if self.block_hash(height).await?.ok_or_else(chain_changed)? != holdings.at.hash {
+        if self.block_hash(height).await?.ok_or_else(chain_changed)? != on_chain_balances.at.hash {
             return Err(chain_changed());
         }
-        Ok(Some(holdings))
+        Ok(Some(on_chain_balances))
     }
 }
 
@@ -352,11 +352,14 @@ impl ChainNode for EthereumNode {
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.response()
     }
 }

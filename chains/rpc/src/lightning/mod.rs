@@ -222,21 +222,25 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(async move {
             let address = self.status().await?.wallet;
             let GateFunds { at, total, .. } = self.get("funds").await?;
-            let mut holdings = OnChainBalances::at(at);
+            let mut on_chain_balances = OnChainBalances::at(at);
             if scope.addresses.contains(&address) {
-                holdings.add(&address, self.network.native_asset(), Some(total));
+                on_chain_balances.add(&address, self.network.native_asset(), Some(total));
             }
-            Ok(Some(holdings))
+            Ok(Some(on_chain_balances))
         })
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        // `holdings` makes just two requests, so there is no progress to measure. `None` would mean
-        // that no scan is running, and the caller would soon stop waiting for the result.
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
+        // `on_chain_balances` makes just two requests, so there is no progress to measure. `None`
+        // would mean that no scan is running, and the caller would soon stop waiting for the
+        // result.
         Box::pin(async { Ok(Some(0)) })
     }
 }

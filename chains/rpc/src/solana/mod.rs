@@ -57,7 +57,7 @@ pub struct SolanaNode {
     /// The blockhashes handed out in transaction parameters, newest first, each with its last valid
     /// block height.
     blockhashes: Mutex<VecDeque<(BlockHash, u64)>>,
-    /// The progress of [`ChainNode::holdings`].
+    /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
 
@@ -285,11 +285,14 @@ impl ChainNode for SolanaNode {
         Box::pin(self.receipt_creator(receipt))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.response()
     }
 }

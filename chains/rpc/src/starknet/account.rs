@@ -110,20 +110,20 @@ impl StarknetNode {
         let assets = [native].into_iter().chain(token_assets);
         let assets = assets.filter_map(|asset| Some((asset, contract(asset, tokens)?)));
         let assets: Vec<_> = assets.collect();
-        let mut holdings = OnChainBalances::at(BlockRef { height, hash });
+        let mut on_chain_balances = OnChainBalances::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             for (asset, token) in &assets {
                 let balance = self.balance(&self.word(address)?, token, height).await?;
-                holdings.add(address, *asset, balance);
+                on_chain_balances.add(address, *asset, balance);
             }
         }
         // Balances are read by height, so a reorg in between would mix two blocks.
         let header = self.header(&at(height)).await?.ok_or_else(chain_changed)?;
-        if header.at().hash != holdings.at.hash {
+        if header.at().hash != on_chain_balances.at.hash {
             return Err(chain_changed());
         }
-        Ok(Some(holdings))
+        Ok(Some(on_chain_balances))
     }
 
     /// Returns a token balance, saturating at 2^128 - 1. `None` if the contract fails or returns

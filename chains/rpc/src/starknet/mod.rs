@@ -30,7 +30,7 @@ const TRANSACTION_NOT_FOUND: i64 = 29;
 pub struct StarknetNode {
     rpc: Transport,
     network: Network,
-    /// The progress of [`ChainNode::holdings`].
+    /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
 
@@ -134,11 +134,14 @@ impl ChainNode for StarknetNode {
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.response()
     }
 }

@@ -175,8 +175,8 @@ async fn each_token_standard_has_its_own_balance_call() {
         )]);
         let node = connect(Network::ETHEREUM, serve(evm_call(&data, &result)).await).unwrap();
         let scope = ScanScope { addresses: &[owner], tokens: &tokens, items: &items, height: 5 };
-        let holdings = node.holdings(scope).await.unwrap().unwrap();
-        let held = holdings.held.iter().find(|held| held.asset == asset);
+        let on_chain_balances = node.on_chain_balances(scope).await.unwrap().unwrap();
+        let held = on_chain_balances.held.iter().find(|held| held.asset == asset);
         assert_eq!(held.map_or(0, |held| held.amount.units()), expected, "{standard} {result}");
     }
 }

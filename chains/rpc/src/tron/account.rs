@@ -123,22 +123,22 @@ impl TronNode {
         scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
-        let mut holdings = OnChainBalances::at(self.last_block().await?.at());
+        let mut on_chain_balances = OnChainBalances::at(self.last_block().await?.at());
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let request = json!({ "address": address, "visible": true });
             let native: NativeBalance = self.query("walletsolidity/getaccount", request).await?;
             let native = Amount::new(native.balance.into());
-            holdings.add(address, self.network.native_asset(), Some(native));
+            on_chain_balances.add(address, self.network.native_asset(), Some(native));
             for (asset, token) in tokens.on(self.network) {
                 if contract(self.network, token).is_some() {
                     let balance = self.token_balance(address, token.id.contract()).await?;
-                    holdings.add(address, asset, balance);
+                    on_chain_balances.add(address, asset, balance);
                 }
             }
         }
-        holdings.at = self.last_block().await?.at();
-        Ok(Some(holdings))
+        on_chain_balances.at = self.last_block().await?.at();
+        Ok(Some(on_chain_balances))
     }
 
     /// Returns a token balance. `None` if the contract fails or returns malformed data.

@@ -26,7 +26,7 @@ use strongroom_domain::{
 pub struct TronNode {
     rpc: Transport,
     network: Network,
-    /// The progress of [`ChainNode::holdings`].
+    /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
 }
 
@@ -139,11 +139,14 @@ impl ChainNode for TronNode {
         Box::pin(self.transaction_status(id))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn on_chain_balances<'a>(
+        &'a self,
+        scope: ScanScope<'a>,
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
+    fn balances_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.response()
     }
 }

@@ -144,7 +144,7 @@ struct Vectors {
 struct PaymentVector {
     /// `key` or `script`, as in `SpendCondition`.
     lock: String,
-    coins: Vec<CoinVector>,
+    coins: Vec<UtxoVector>,
     to: String,
     amount: u64,
     change: u64,
@@ -156,7 +156,7 @@ struct PaymentVector {
 }
 
 #[derive(Deserialize)]
-struct CoinVector {
+struct UtxoVector {
     txid: String,
     vout: u32,
     amount: u64,
@@ -172,11 +172,11 @@ struct RefusedVector {
 impl PaymentVector {
     fn build(&self) -> UnsignedTx {
         let chain = Chain::for_network(Network::BITCOIN_CASH_REGTEST).unwrap();
-        let coin = |coin: &CoinVector| {
-            let outpoint = OutPoint { txid: coin.txid.as_str().into(), vout: coin.vout };
-            Utxo::new(outpoint, sats(coin.amount), deposit(coin.vout))
+        let utxo = |utxo: &UtxoVector| {
+            let outpoint = OutPoint { txid: utxo.txid.as_str().into(), vout: utxo.vout };
+            Utxo::new(outpoint, sats(utxo.amount), deposit(utxo.vout))
         };
-        let inputs = self.coins.iter().map(coin).collect();
+        let inputs = self.coins.iter().map(utxo).collect();
         let plan = CoinSelection { inputs, change: Some(sats(self.change)), fee: sats(self.fee) };
         let to = self.to.parse().unwrap();
         let intent = intent(chain.network, to, self.amount.into(), u128::MAX);

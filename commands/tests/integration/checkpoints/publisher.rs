@@ -55,19 +55,19 @@ impl CheckpointSigner for Keys {
 
 /// Saves the checkpoint in memory, unless `broken` says why it can't.
 #[derive(Default)]
-pub(crate) struct MemoryKeeper {
+pub(crate) struct MemoryCheckpointStore {
     kept: Mutex<Option<String>>,
     pub(crate) earlier: Mutex<Vec<String>>,
     pub(crate) broken: Mutex<Option<String>>,
 }
 
-impl MemoryKeeper {
+impl MemoryCheckpointStore {
     pub(crate) fn kept(&self) -> Option<String> {
         self.kept.lock().unwrap().clone()
     }
 }
 
-impl CheckpointStore for MemoryKeeper {
+impl CheckpointStore for MemoryCheckpointStore {
     fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
         if let Some(reason) = self.broken.lock().unwrap().clone() {
             return Err(reason.into());
@@ -101,7 +101,7 @@ pub(crate) struct PublisherParts {
     pub(crate) bus: Bus,
     pub(crate) witnesses: Vec<TestWitness>,
     pub(crate) keys: Arc<Keys>,
-    pub(crate) keeper: Arc<MemoryKeeper>,
+    pub(crate) store: Arc<MemoryCheckpointStore>,
     pub(crate) checkpoint_cache: CheckpointCache,
     pub(crate) changes: watch::Sender<u64>,
 }
@@ -113,7 +113,7 @@ impl PublisherParts {
             bus: witnessed_bus().await,
             witnesses: SIGNERS.map(|number| TestWitness::new(number, keys.verifier())).into(),
             keys: Arc::new(Keys { keys, signed: AtomicU64::new(0) }),
-            keeper: Arc::default(),
+            store: Arc::default(),
             checkpoint_cache: CheckpointCache::new(None),
             changes: watch::Sender::new(0),
         }
@@ -128,7 +128,7 @@ impl PublisherParts {
             checkpoint_cache: self.checkpoint_cache.clone(),
             witnesses: self.witnesses.iter().map(witness).collect(),
             signer: Arc::<Keys>::clone(&self.keys),
-            keeper: Arc::<MemoryKeeper>::clone(&self.keeper),
+            store: Arc::<MemoryCheckpointStore>::clone(&self.store),
             settings,
         };
         Publisher { checkpoints: Checkpoints::start(parts, &mut worker), worker }

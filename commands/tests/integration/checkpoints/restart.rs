@@ -14,7 +14,7 @@ use strongroom_eventlog::{Note, NoteSignature};
 async fn a_checkpoint_is_saved_before_it_is_published() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
-    *parts.keeper.broken.lock().unwrap() = Some("the disk is full".to_owned());
+    *parts.store.broken.lock().unwrap() = Some("the disk is full".to_owned());
     let position = append(&parts.bus).await;
     // Signers get it anyway, because they save what they cosigned.
     publisher.wait_until_witnessed(position, 1).await.unwrap();
@@ -27,11 +27,11 @@ async fn a_checkpoint_is_saved_before_it_is_published() {
         (trouble.code(), trouble.diagnostic()),
         ("checkpoint_write_failed", Some("the disk is full"))
     );
-    *parts.keeper.broken.lock().unwrap() = None;
+    *parts.store.broken.lock().unwrap() = None;
     let shown = publisher.publish(position).await.unwrap();
     assert!(shown.head.size >= position);
     assert_eq!(publisher.health().trouble, None);
-    let kept = parts.keeper.kept().unwrap();
+    let kept = parts.store.kept().unwrap();
     assert!(kept.contains(&format!("\n{}\n", shown.head.size)), "{kept}");
 }
 
@@ -43,7 +43,7 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     let end = append(&parts.bus).await;
     let shown = publisher.publish(end).await.unwrap();
     drop(publisher);
-    let kept = parts.keeper.kept().unwrap();
+    let kept = parts.store.kept().unwrap();
     let recalled = load_saved(&parts.bus, &kept).await.unwrap().unwrap();
     assert_eq!((recalled.head, &recalled.origin), (shown.head, &shown.origin));
 
@@ -74,7 +74,7 @@ async fn an_altered_saved_checkpoint_is_refused() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
-    let kept = parts.keeper.kept().unwrap();
+    let kept = parts.store.kept().unwrap();
     let size = parts.checkpoint_cache.size();
     let other = parts.checkpoint_cache.size() + 1;
     let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
@@ -91,7 +91,7 @@ async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
-    let note: Note = parts.keeper.kept().unwrap().parse().unwrap();
+    let note: Note = parts.store.kept().unwrap().parse().unwrap();
     // Both signatures of the log, and only one cosignature.
     let fewer = note.signatures().iter().take(3).map(NoteSignature::to_string);
     let short = format!("{}\n{}", note.text(), fewer.collect::<String>());
@@ -106,11 +106,11 @@ async fn a_restarted_server_can_still_prove_how_old_entries_are() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
-    while parts.keeper.earlier.lock().unwrap().is_empty() {
+    while parts.store.earlier.lock().unwrap().is_empty() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     drop(publisher);
-    let saved = parts.keeper.earlier.lock().unwrap().clone();
+    let saved = parts.store.earlier.lock().unwrap().clone();
     let earlier = load_saved_earlier(&parts.bus, &saved);
     assert_eq!(earlier.len(), 1);
     let at = earlier[0].cosigners[0].at;
@@ -124,7 +124,7 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
     drop(publisher);
-    let kept = load_saved(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
+    let kept = load_saved(&parts.bus, &parts.store.kept().unwrap()).await.unwrap();
     parts.checkpoint_cache = CheckpointCache::new(kept.map(Arc::new));
     let publisher = parts.publish(on_demand());
     let signed = parts.keys.signature_count();

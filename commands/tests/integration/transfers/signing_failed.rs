@@ -120,10 +120,10 @@ fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
         for refused in &sets {
             for unable_signers in sets.iter().map(unable_signers) {
                 for failed in &sets {
-                    let mut turns = SignerSelection::default();
-                    turns.failed(current, failed);
+                    let mut selection = SignerSelection::default();
+                    selection.failed(current, failed);
                     let next =
-                        turns.choose(&able(participants, refused, &unable_signers), threshold);
+                        selection.choose(&able(participants, refused, &unable_signers), threshold);
                     for (failures, has_expired) in [(1, false), (2, false), (9, false), (9, true)] {
                         let next = next.as_deref();
                         let failed = FailedSigning {

@@ -27,15 +27,15 @@ impl Evaluation<'_> {
     /// Describes the destination if it is our own address and so needs no allowlist entry. Signers
     /// re-derive that address to verify it.
     pub(in crate::policy) fn own_address(&self) -> Option<Reason> {
-        if let Some(wallet) = self.case.refills {
+        if let Some(wallet) = self.input.refills {
             return Some(reasons::refills_own_wallet(wallet));
         }
-        destination_successor(self.case.facts.wallets, self.case.intent)
+        destination_successor(self.input.context.wallets, self.input.intent)
             .map(|_| reasons::own_address_in_successor())
     }
 
     fn allowlist_outcome(&self) -> RuleOutcome {
-        let intent = self.case.intent;
+        let intent = self.input.intent;
         let functions = self.policy.functions(intent.network, &intent.destination);
         match &intent.call {
             Some(call) if !functions.contains(&call.function) => {
@@ -71,7 +71,7 @@ impl Evaluation<'_> {
     ) {
         let has_rule = |kind| verdicts.iter().any(|verdict: &RuleVerdict| verdict.kind == kind);
         let tokens = &self.policy.tokens;
-        let asset = self.case.intent.asset;
+        let asset = self.input.intent.asset;
         let permit = if !asset.is_native() && tokens.get(asset).is_none_or(|token| token.closed) {
             RuleOutcome::refuse(reasons::token_not_transferable(asset))
         } else if has_rule(EffectKind::Permit) {
@@ -93,7 +93,7 @@ impl Evaluation<'_> {
             RuleOutcome::refuse(reasons::no_max_fee_rule())
         };
         let approvals = approvals_outcome(quorums, quorums_for_all_classes, verdicts);
-        let initiator = BTreeSet::from([self.case.initiator]);
+        let initiator = BTreeSet::from([self.input.initiator]);
         let maker_not_checker = if quorums.reachable_without(&initiator) {
             RuleOutcome::pass(reasons::enough_other_approvers())
         } else if quorums.0.is_empty() {
@@ -101,17 +101,17 @@ impl Evaluation<'_> {
         } else {
             RuleOutcome::refuse(reasons::too_few_other_approvers())
         };
-        let responses = [
+        let outcomes = [
             (EffectKind::Permit, permit),
             (EffectKind::Allowlist, self.allowlist_outcome()),
             (EffectKind::MaxFee, max_fee),
             (EffectKind::Approvals, approvals),
             (EffectKind::MakerNotChecker, maker_not_checker),
         ];
-        for (kind, response) in responses {
+        for (kind, outcome) in outcomes {
             // Never fails: a test checks that the name of every kind is a valid label.
             if let Ok(rule) = Label::try_from(kind.id().to_owned()) {
-                verdicts.push(response.verdict(rule, kind));
+                verdicts.push(outcome.verdict(rule, kind));
             }
         }
     }

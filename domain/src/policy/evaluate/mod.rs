@@ -54,7 +54,7 @@ impl RuleOutcome {
 /// The context shared by all rules while one transfer is evaluated.
 pub(crate) struct Evaluation<'a> {
     pub(super) policy: &'a Policy,
-    pub(super) case: &'a PolicyInput<'a>,
+    pub(super) input: &'a PolicyInput<'a>,
     /// The destination's allowlist entry, if it has one.
     pub(super) listed: Option<&'a Destination>,
     /// The transfer's value, or the reason why it is unknown.
@@ -65,13 +65,13 @@ impl Policy {
     /// Evaluates all applicable rules, including the built-in ones, for a transfer.
     ///
     /// A denial is part of the result: see [`PolicyDecision::allowed`].
-    pub fn evaluate(&self, case: &PolicyInput<'_>) -> PolicyDecision {
-        let intent = case.intent;
+    pub fn evaluate(&self, input: &PolicyInput<'_>) -> PolicyDecision {
+        let intent = input.intent;
         let evaluation = Evaluation {
             policy: self,
-            case,
+            input,
             listed: self.listed(intent.network(), &intent.destination),
-            priced: self.priced(case),
+            priced: self.priced(input),
         };
         let mut verdicts = Vec::new();
         let mut require = Vec::new();
@@ -82,21 +82,22 @@ impl Policy {
         // against this second set.
         let mut require_for_all_classes = Vec::new();
         for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {
-            let Some(response) = evaluation.evaluate_rule(rule) else { continue };
-            if response.passed {
-                require.extend(response.require.iter().cloned());
+            let Some(outcome) = evaluation.evaluate_rule(rule) else { continue };
+            if outcome.passed {
+                require.extend(outcome.require.iter().cloned());
                 if self.is_for_all_classes(&rule.scope) {
-                    require_for_all_classes.extend(response.require.iter().cloned());
+                    require_for_all_classes.extend(outcome.require.iter().cloned());
                 }
-                delay_s = delay_s.max(response.delay_s);
-                if let Some(cleared) = &response.cleared {
+                delay_s = delay_s.max(outcome.delay_s);
+                if let Some(cleared) = &outcome.cleared {
                     cleared.add_to(&mut checks);
                 }
             }
-            verdicts.push(response.verdict(rule.id.clone(), rule.effect.kind()));
+            verdicts.push(outcome.verdict(rule.id.clone(), rule.effect.kind()));
         }
-        let quorums = Quorums::resolve(&require, case.facts.groups);
-        let quorums_for_all_classes = Quorums::resolve(&require_for_all_classes, case.facts.groups);
+        let quorums = Quorums::resolve(&require, input.context.groups);
+        let quorums_for_all_classes =
+            Quorums::resolve(&require_for_all_classes, input.context.groups);
         evaluation.add_built_in_verdicts(&quorums, &quorums_for_all_classes, &mut verdicts);
         verdicts.sort_by(|a, b| a.rule.cmp(&b.rule));
         // A denied transfer gets no proposal, so its decision has no quorums, delay or checks.
@@ -126,15 +127,15 @@ impl Evaluation<'_> {
     /// Whether the transfer is in `scope`. If that depends on its value and the value is unknown,
     /// the error gives the reason.
     fn is_in(&self, scope: &Scope) -> Result<bool, Reason> {
-        let case = self.case;
-        let intent = self.case.intent;
+        let input = self.input;
+        let intent = self.input.intent;
         let paid = intent.asset.without_item();
         let fits_all_sets =
-            scope.fits_wallet(intent.wallet, intent.network, case.wallet_tier, paid)
-                && fits(&scope.clients, &case.client)
-                && fits_optional(&scope.classes, case.class)
+            scope.fits_wallet(intent.wallet, intent.network, input.wallet_tier, paid)
+                && fits(&scope.clients, &input.client)
+                && fits_optional(&scope.classes, input.class)
                 && scope.fits_destination(self.listed)
-                && fits(&scope.initiators, &case.initiator);
+                && fits(&scope.initiators, &input.initiator);
         match scope.over {
             _ if !fits_all_sets => Ok(false),
             None => Ok(true),

@@ -14,20 +14,20 @@ use crate::{
 impl Policy {
     /// Values a transfer at the price recorded by its first evaluation, or else at the latest
     /// price. The error explains why there is no value.
-    pub(super) fn priced(&self, case: &PolicyInput<'_>) -> Result<Valuation, Reason> {
-        let asset = case.intent.asset;
+    pub(super) fn priced(&self, input: &PolicyInput<'_>) -> Result<Valuation, Reason> {
+        let asset = input.intent.asset;
         let Some(source) = &self.prices else {
             return Err(reasons::no_price_source());
         };
-        let recorded = case.priced.filter(|priced| priced.currency == source.currency);
+        let recorded = input.priced.filter(|priced| priced.currency == source.currency);
         let (minor_units, at) = match recorded {
             Some(priced) => (priced.minor_units, priced.at),
-            None => self.price(asset, case.facts.prices, case.at)?,
+            None => self.price(asset, input.context.prices, input.at)?,
         };
-        check_age(asset, at, case.at, source.max_age_s)?;
+        check_age(asset, at, input.at, source.max_age_s)?;
         let value = self
-            .value(asset, case.intent.amount, minor_units)
-            .ok_or_else(|| reasons::value_overflow(asset.amount(case.intent.amount)))?;
+            .value(asset, input.intent.amount, minor_units)
+            .ok_or_else(|| reasons::value_overflow(asset.amount(input.intent.amount)))?;
         Ok(Valuation { currency: source.currency.clone(), minor_units, at, value })
     }
 

@@ -23,9 +23,9 @@ impl RuleKind for Allowlist {
     /// Refuses a destination that is still cooling off at the time of the request, regardless of
     /// the current time.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        let case = transfer.case;
-        let network = case.intent.network();
-        let address = &case.intent.destination;
+        let input = transfer.input;
+        let network = input.intent.network();
+        let address = &input.intent.destination;
         let Some(listed) = transfer.listed else {
             return Some(match transfer.own_address() {
                 Some(description) => RuleOutcome::pass(description),
@@ -33,7 +33,7 @@ impl RuleKind for Allowlist {
             });
         };
         let label = &listed.label;
-        let dates = case.facts.destinations_since.get(&network);
+        let dates = input.context.destinations_since.get(&network);
         let Some(since) = dates.and_then(|addresses| addresses.get(&listed.address)) else {
             // The linter and dry runs evaluate a policy before it is in force, when a new
             // destination has no date yet.
@@ -46,7 +46,7 @@ impl RuleKind for Allowlist {
             });
         };
         let until = since.plus_seconds(self.cooling_off_s);
-        Some(if case.at >= until {
+        Some(if input.at >= until {
             RuleOutcome::pass(reasons::destination_cooled_off(label))
         } else {
             RuleOutcome::refuse(reasons::destination_cooling_off(label, *since, until))

@@ -43,7 +43,7 @@ pub(super) struct ClearedText {
 impl RuleKind for Cleared {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         // A refill goes to another of our wallets, so there is no counterparty to screen.
-        if let Some(wallet) = transfer.case.refills {
+        if let Some(wallet) = transfer.input.refills {
             return Some(RuleOutcome::pass(reasons::refills_own_wallet(wallet)));
         }
         let reason = reasons::requires_screening(&self.check);

@@ -53,7 +53,7 @@ pub(super) struct HoursText {
 
 impl RuleKind for Hours {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        let at = transfer.case.at;
+        let at = transfer.input.at;
         let (day, minute) = day_and_minute(at);
         if self.is_open(day, minute) {
             return Some(RuleOutcome::pass(reasons::within_allowed_hours()));

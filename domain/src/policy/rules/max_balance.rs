@@ -37,7 +37,7 @@ pub(super) struct MaxBalanceText {
 impl RuleKind for MaxBalance {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let Self { asset, max, .. } = self;
-        let intent = transfer.case.intent;
+        let intent = transfer.input.intent;
         // A rule for all wallets exempts the colder wallet, which holds the others' excess.
         if intent.asset.without_item() != *asset || intent.wallet == self.colder {
             return None;

@@ -24,7 +24,7 @@ pub(super) struct MaxFeeText {
 impl RuleKind for MaxFee {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let Self { asset, max } = self;
-        let intent = transfer.case.intent;
+        let intent = transfer.input.intent;
         if intent.network().native_asset() != *asset {
             return None;
         }

@@ -9,7 +9,7 @@ pub(super) struct OwnWallets;
 
 impl RuleKind for OwnWallets {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        Some(match transfer.case.refills {
+        Some(match transfer.input.refills {
             Some(wallet) => RuleOutcome::pass(reasons::refills_own_wallet(wallet)),
             None => RuleOutcome::refuse(reasons::wallet_only_refills()),
         })

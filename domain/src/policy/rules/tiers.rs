@@ -65,7 +65,7 @@ struct ApprovalTierText {
 impl RuleKind for Tiers {
     /// Applies the lowest tier that covers the amount.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
-        let intent = transfer.case.intent;
+        let intent = transfer.input.intent;
         let measured = match self.measure {
             Measure::AssetAmount(asset) if asset == intent.asset.without_item() => intent.amount,
             Measure::AssetAmount(_) => return None,

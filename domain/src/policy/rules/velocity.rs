@@ -79,29 +79,29 @@ impl RuleKind for Velocity {
     /// the policy's reader would expect.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome> {
         let Self { window_s, per, max } = *self;
-        let case = transfer.case;
-        let intent = case.intent;
+        let input = transfer.input;
+        let intent = input.intent;
         let group = match per {
             LimitPer::Wallet => VelocityGroup::Wallet(intent.wallet),
-            LimitPer::Client => VelocityGroup::Client(case.client),
+            LimitPer::Client => VelocityGroup::Client(input.client),
             LimitPer::Destination => {
                 VelocityGroup::Destination(intent.network(), intent.destination.clone())
             }
-            LimitPer::Initiator => VelocityGroup::Initiator(case.initiator),
+            LimitPer::Initiator => VelocityGroup::Initiator(input.initiator),
             LimitPer::All => VelocityGroup::All,
         };
-        let usage = case.facts.usage;
+        let usage = input.context.usage;
         let request_number = usage.number(intent.transfer);
         // If a signer doesn't trust a request's timestamp, it counts the request from the earliest
         // time at which it is known to have existed. Otherwise backdating could move a request out
         // of the window.
-        let counted_late = case
-            .facts
+        let counted_late = input
+            .context
             .late
             .into_iter()
-            .flat_map(|late| late.within(&group, case.at, window_s, request_number));
+            .flat_map(|late| late.within(&group, input.at, window_s, request_number));
         let sums = usage
-            .within(&group, case.at, window_s, intent.transfer)
+            .within(&group, input.at, window_s, intent.transfer)
             .chain(counted_late)
             .filter(|(asset, _)| scope.counts(*asset));
         let (before, own, limit) = match max {
@@ -249,8 +249,8 @@ fn total_value(
         if tally.unpriced.is_zero() {
             continue;
         }
-        let case = transfer.case;
-        let (minor_units, _) = transfer.policy.price(asset, case.facts.prices, case.at)?;
+        let input = transfer.input;
+        let (minor_units, _) = transfer.policy.price(asset, input.context.prices, input.at)?;
         let present_value = transfer.policy.value(asset, tally.unpriced, minor_units);
         total_value = total_value.saturating_add(present_value.unwrap_or(Amount::MAX));
     }

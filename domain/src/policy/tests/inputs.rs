@@ -276,7 +276,7 @@ impl TestTransfer {
             at: self.at,
             priced: self.priced.as_ref(),
             refills: self.refills,
-            facts: PolicyContext {
+            context: PolicyContext {
                 groups: &self.groups,
                 destinations_since: &self.since,
                 usage: &self.usage,

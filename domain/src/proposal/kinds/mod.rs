@@ -74,7 +74,7 @@ mod prelude {
 
 /// Generates [`Subject`] and its dispatch methods from the list of kinds.
 macro_rules! proposal_kinds {
-    ($($name:literal = $variant:ident($question:ty), [$($role:ident),+] => $decides:ident;)*) => {
+    ($($name:literal = $variant:ident($action:ty), [$($role:ident),+] => $decides:ident;)*) => {
         /// The action that a proposal submits to a quorum.
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -82,7 +82,7 @@ macro_rules! proposal_kinds {
             $(
                 /// A kind of proposal, described by the type that it holds.
                 #[serde(rename = $name)]
-                $variant($question),
+                $variant($action),
             )*
         }
 
@@ -111,18 +111,18 @@ macro_rules! proposal_kinds {
                 let requirements = match self {
                     $(Self::$variant(_) => &governance.quorums.$decides,)*
                 };
-                self.question().quorums(state, governance.quorums(requirements))
+                self.action().quorums(state, governance.quorums(requirements))
             }
 
             /// Returns the implementation of this kind of proposal.
-            pub(crate) fn question(&self) -> &dyn ProposalAction {
-                match self { $(Self::$variant(question) => question,)* }
+            pub(crate) fn action(&self) -> &dyn ProposalAction {
+                match self { $(Self::$variant(action) => action,)* }
             }
         }
 
-        $(impl From<$question> for Subject {
-            fn from(question: $question) -> Self {
-                Self::$variant(question)
+        $(impl From<$action> for Subject {
+            fn from(action: $action) -> Self {
+                Self::$variant(action)
             }
         })*
     };

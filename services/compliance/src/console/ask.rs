@@ -49,7 +49,7 @@ async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<
     };
     let Some(question) = question else {
         let Peer(address) = from;
-        site.entrance.rates.failed(address)?;
+        site.sign_in_state.rates.failed(address)?;
         let id = "behind this link".to_owned();
         return Err(ApiError::NotFound { what: "question", id }.into());
     };

@@ -152,7 +152,7 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
         })?;
         let hindrance = can_vote(state, id, officer.user, officer.now).err();
         let text = if hindrance.is_some() {
-            approval_message::question(state, votes)
+            approval_message::describe_action(state, votes)
         } else {
             let context = proposal_context(state, id).ok()?;
             approval_message::approval(state, &context, votes, Vote::Approve, officer.user)

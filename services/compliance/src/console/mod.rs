@@ -54,7 +54,7 @@ const SECTIONS: &[(&str, &str)] = &[
 /// What these pages need. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Site {
-    pub(crate) entrance: SignInState,
+    pub(crate) sign_in_state: SignInState,
     pub(crate) custody: CustodyClient,
     pub(crate) store: ComplianceStore,
     /// The custody server's origin, to which requests for its pages are redirected.
@@ -66,7 +66,7 @@ pub(crate) struct Site {
 
 impl FromRef<Site> for SignInState {
     fn from_ref(site: &Site) -> Self {
-        site.entrance.clone()
+        site.sign_in_state.clone()
     }
 }
 
@@ -105,10 +105,10 @@ impl FromRequestParts<Site> for Officer {
     async fn from_request_parts(parts: &mut Parts, site: &Site) -> Result<Self, Problem> {
         let Some(caller) = parts.extensions.get::<Caller>().cloned() else {
             let Peer(address) = Peer::from_request_parts(parts, site).await?;
-            site.entrance.rates.failed(address)?;
+            site.sign_in_state.rates.failed(address)?;
             return Err(Problem(ApiError::Unauthenticated));
         };
-        site.entrance.rates.take(&caller)?;
+        site.sign_in_state.rates.take(&caller)?;
         // Here even reading needs a passkey, because the pages show personal data.
         if caller.via == Credential::Guest {
             return Err(Problem(ApiError::StepUpNeeded));
@@ -196,7 +196,7 @@ async fn authenticate(
     next: Next,
 ) -> Result<Response, Problem> {
     let (mut parts, body) = request.into_parts();
-    let sign_in = &site.entrance.sign_in;
+    let sign_in = &site.sign_in_state.sign_in;
     let peer = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
     parts.extensions.insert(peer);
     if let Some((current, caller)) = sign_in.by_session(&parts.headers, peer.0).await? {

@@ -24,7 +24,7 @@ struct OfficerKeys {
 
 /// The officer's approval keys for this server's address, as the pages' script needs them.
 pub(super) fn passkeys(officer: &Officer) -> Vec<Value> {
-    let own_origin = officer.site.entrance.sign_in.site().origin();
+    let own_origin = officer.site.sign_in_state.sign_in.site().origin();
     let keys = officer.site.custody.read(|state| {
         let user = state.governance.in_force().ok()?.users.get(&officer.user)?;
         Some(user.approval_keys.clone())
@@ -70,7 +70,7 @@ pub(super) async fn propose(
     let ApprovalKey::WebAuthn { key, credential, rp_id, origin } = key else {
         return Err(refused().into());
     };
-    if user != officer.user || origin != officer.site.entrance.sign_in.site().origin() {
+    if user != officer.user || origin != officer.site.sign_in_state.sign_in.site().origin() {
         return Err(refused().into());
     }
     let passkey = json!({

@@ -41,12 +41,12 @@ impl ScreeningService for Adapter {
         }
     }
 
-    fn ask<'a>(
+    fn screen<'a>(
         &'a self,
-        question: &'a ScreeningRequest,
+        screening_request: &'a ScreeningRequest,
     ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
-            let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
+            let raw = post(&self.http, &self.url, self.token.as_ref(), screening_request).await?;
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
             // The error would quote the response, which can contain personal data.
             let wrong = |_quotes| Unavailable(reasons::screening_response_invalid(&self.name));
@@ -115,12 +115,12 @@ mod tests {
         let http = reqwest::Client::new();
         let name = "trm".to_owned();
         let service = Adapter { http, name, url, token: None, gets_names: false };
-        let finding = service.ask(&question()).await;
+        let finding = service.screen(&screening_request()).await;
         let level = finding.map(|finding| finding.level);
         (level, server.await.unwrap())
     }
 
-    fn question() -> ScreeningRequest {
+    fn screening_request() -> ScreeningRequest {
         let network = Network::LITECOIN_REGTEST;
         let address = "rltc1q".parse().unwrap();
         ScreeningRequest {
@@ -135,7 +135,7 @@ mod tests {
         let url = format!("http://{}/screen", listener.local_addr().unwrap());
         let http = reqwest::Client::builder().timeout(Duration::from_millis(50)).build().unwrap();
         let service = Adapter { http, name: "trm".to_owned(), url, token: None, gets_names: false };
-        assert!(service.ask(&question()).await.is_err());
+        assert!(service.screen(&screening_request()).await.is_err());
     }
 
     #[tokio::test]

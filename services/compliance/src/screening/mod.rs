@@ -37,9 +37,9 @@ pub trait ScreeningService: Send + Sync {
     /// Whether it supports this query.
     fn knows(&self, query: &ScreeningQuery) -> bool;
     /// Safe to repeat with the same id. A service that doesn't respond as agreed is unavailable, and is asked again.
-    fn ask<'a>(
+    fn screen<'a>(
         &'a self,
-        question: &'a ScreeningRequest,
+        screening_request: &'a ScreeningRequest,
     ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>>;
 }
 
@@ -131,7 +131,7 @@ impl Screening {
     }
 
     /// Asks a service everything that it can screen, and returns its worst response by the policy.
-    async fn ask(
+    async fn screen(
         &self,
         name: &Label,
         service: &dyn ScreeningService,
@@ -143,8 +143,8 @@ impl Screening {
         let queries = queries.into_iter().filter(|query| service.knows(query));
         let today = Date::from_timestamp(self.custody.now());
         for query in queries {
-            let question = ScreeningRequest::new(about, query, today);
-            let finding = service.ask(&question).await?;
+            let screening_request = ScreeningRequest::new(about, query, today);
+            let finding = service.screen(&screening_request).await?;
             let outcome =
                 self.custody.read(|state| Some(rules(state)?.outcome(name, &finding.level)));
             worst = worst.max(outcome.unwrap_or(ScreeningOutcome::Human));
@@ -200,7 +200,7 @@ impl Job for Screening {
             person,
             cleared_entries: cleared_entries.clone(),
         }));
-        let (outcome, findings) = self.ask(&name, service, about, queries).await?;
+        let (outcome, findings) = self.screen(&name, service, about, queries).await?;
         let now = self.custody.now();
         let content: Vec<_> = findings.into_iter().map(|finding| finding.raw).collect();
         let record =

@@ -18,12 +18,12 @@ impl ScreeningService for ListedNames {
         matches!(query, ScreeningQuery::Name { .. })
     }
 
-    fn ask<'a>(
+    fn screen<'a>(
         &'a self,
-        question: &'a ScreeningRequest,
+        screening_request: &'a ScreeningRequest,
     ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
-            let ScreeningQuery::Name { person, cleared_entries } = &question.about else {
+            let ScreeningQuery::Name { person, cleared_entries } = &screening_request.about else {
                 return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
             };
             let index = self.0.clone();

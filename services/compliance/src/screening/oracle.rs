@@ -38,12 +38,12 @@ impl ScreeningService for SanctionsOracle {
         matches!(query, ScreeningQuery::Address { network, .. } if self.networks.contains_key(network))
     }
 
-    fn ask<'a>(
+    fn screen<'a>(
         &'a self,
-        question: &'a ScreeningRequest,
+        screening_request: &'a ScreeningRequest,
     ) -> BoxFuture<'a, Result<ScreeningFinding, StepError>> {
         Box::pin(async move {
-            let ScreeningQuery::Address { network, address } = &question.about else {
+            let ScreeningQuery::Address { network, address } = &screening_request.about else {
                 return Err(Unavailable(reasons::screening_query_unsupported(self.name())));
             };
             let Some(OracleConfig { url, contract }) = self.networks.get(network) else {

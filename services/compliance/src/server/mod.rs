@@ -63,7 +63,7 @@ async fn listen(address: SocketAddr) -> Result<TcpListener> {
 /// Runs the jobs, and serves until a signal comes or something fails.
 async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()> {
     let stop_requested = stop_signal()?;
-    let Site { entrance, custody, store, .. } = site.clone();
+    let Site { sign_in_state, custody, store, .. } = site.clone();
     // Everything that the configuration names is read before the first job starts.
     let directory = config.lists()?;
     let download = config.download_lists.then(reqwest::Client::new);
@@ -87,7 +87,7 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
         travel_tasks = Some(tasks.clone());
         serving.spawn(travel::serve(listener, service, tasks, stopping.clone()));
     }
-    let intake = Intake { entrance, custody, store, new_names, travel_tasks };
+    let intake = Intake { sign_in_state, custody, store, new_names, travel_tasks };
     let address = config.console.listen;
     let listener = listen(address).await?;
     tracing::info!(%address, "serving the console for compliance officers");

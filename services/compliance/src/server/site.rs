@@ -76,7 +76,7 @@ pub(super) async fn open(
     let rates = Arc::new(RateLimits::new(&Limits::default()));
     let name = config.travel_rule.as_ref().map(|travel| travel.name.to_string());
     Ok(Site {
-        entrance: SignInState { sign_in, rates },
+        sign_in_state: SignInState { sign_in, rates },
         custody,
         store,
         server: config.server.trim_end_matches('/').into(),
@@ -92,7 +92,7 @@ pub(crate) async fn serve(
     intake: Intake,
     stop: watch::Receiver<bool>,
 ) {
-    let proxies = site.entrance.sign_in.proxies().to_vec();
+    let proxies = site.sign_in_state.sign_in.proxies().to_vec();
     let (_routes, router) = watch::channel(router(site).merge(intake.router()));
     let serving = Serving { listener, router, proxies, limits: Limits::default(), tls: None };
     serving.run(stop).await;

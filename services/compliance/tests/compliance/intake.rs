@@ -69,7 +69,7 @@ struct IntakeServer {
 }
 
 /// The sign-in of a server that started long ago, because a new one refuses signatures for ten seconds.
-async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
+async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let directory = vasp.directory.path().join("sign-in");
     let passphrase = Secret::new(b"correct horse battery staple".to_vec());
     let sealer = Arc::new(Sealer::open_or_create(&directory, &passphrase).unwrap());
@@ -159,7 +159,7 @@ impl IntakeServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let intake = Intake {
-            entrance: entrance(&vasp, address).await,
+            sign_in_state: sign_in_state(&vasp, address).await,
             custody: vasp.custody.clone(),
             store: vasp.store().clone(),
             new_names,

@@ -1,7 +1,7 @@
 //! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
 //! every hour, and while a proof of reserves or a discrepancy waits for it. It shows money that moved without an entry.
 
-use super::{Observer, ObserverMemory, chain::Chain, finding_alert};
+use super::{Observer, ObserverScratch, chain::Chain, finding_alert};
 use crate::reasons;
 use serde_json::json;
 use std::{
@@ -31,7 +31,7 @@ const SLOWER_AFTER_ALERT: u32 = 10;
 const MAX_NAMED_GAPS: usize = 10;
 
 #[derive(Default)]
-pub(super) struct BalancesMemory {
+pub(super) struct BalancesScratch {
     compared_at: Timestamp,
     /// The last comparison that counted for alerts. Those for claims can follow each other too quickly.
     gaps_noted_at: Timestamp,
@@ -68,10 +68,10 @@ impl Observer {
     pub(super) async fn compare_balances(
         &self,
         chain: &Chain,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let claims = self.custody.read(|state| self.awaited_claims(state, chain.network));
-        let balances = memory.balances.get_or_insert_default();
+        let balances = scratch.balances.get_or_insert_default();
         if claims.iter().any(|(fact, ..)| !balances.awaited.contains(fact)) {
             balances.comparisons = 0;
         }
@@ -112,7 +112,7 @@ impl Observer {
         Ok(Next::Wait(balances.wait(chain.network).until(balances.compared_at)))
     }
 
-    fn pause_between_comparisons(&self, memory: &BalancesMemory) -> Duration {
+    fn pause_between_comparisons(&self, scratch: &BalancesScratch) -> Duration {
         let every = Duration::from_secs(self.settings.compare_every_s.get().into());
         // A busy wallet often has more on its chain than in the log, so only missing money is looked at again soon.
         let soon = self.pause_before_alert();
@@ -121,7 +121,7 @@ impl Observer {
             (Gap::Less(_), GapStatus::Alarming) => soon.saturating_mul(SLOWER_AFTER_ALERT),
             (Gap::Less(_) | Gap::More(_) | Gap::None, _) => every,
         };
-        memory.gaps.values().map(pause).fold(every, Duration::min)
+        scratch.gaps.values().map(pause).fold(every, Duration::min)
     }
 
     /// The time between two comparisons that count towards an alert.
@@ -169,8 +169,8 @@ impl Observer {
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };
         let busy = || StepError::Unavailable(reasons::observer_node_busy());
-        let (holdings, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
-        Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
+        let (on_chain_balances, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
+        Ok(Some(scan.compare(&self.custody, on_chain_balances, confirmations).await?))
     }
 
     /// Whether the chain has each confirmed payment of the wallet that observers haven't signed yet. A false one would lower
@@ -268,7 +268,7 @@ fn has_doubled(before: Gap, now: Gap) -> bool {
     shortfalls.is_some_and(|(before, now)| now >= before.saturating_add(before))
 }
 
-impl BalancesMemory {
+impl BalancesScratch {
     fn note_gaps(&mut self, state: &State, result: &ScanResult) {
         let seen_gap = |balance: &DiscrepancyKind| {
             let about = balance.about();

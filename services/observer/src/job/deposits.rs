@@ -1,7 +1,7 @@
 //! Compares deposits in both directions: the chain must have each deposit that the log calls final, and the log must have
 //! each payment to a deposit address.
 
-use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
+use super::{Observer, ObserverItem, ObserverScratch, chain::Chain};
 use crate::reasons;
 use strongroom_domain::{
     Command, DepositId, Digest, Network, Reason, State,
@@ -32,7 +32,7 @@ impl Observer {
     pub(super) async fn read_new_blocks(
         &self,
         chain: &Chain,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
         else {
@@ -44,15 +44,15 @@ impl Observer {
             > MAX_FINALITY_S
         {
             let reason = reasons::excessive_confirmations(confirmations);
-            return Ok(self.disagree(reason, memory));
+            return Ok(self.disagree(reason, scratch));
         }
         let confirmed_height = chain.confirmed_height(confirmations).await?.unwrap_or_default();
-        let first_height = *memory.next_height.get_or_insert(confirmed_height.saturating_add(1));
+        let first_height = *scratch.next_height.get_or_insert(confirmed_height.saturating_add(1));
         for height in (first_height..=confirmed_height).take(MAX_BLOCKS_PER_STEP) {
             let is_recorded = match self.unrecorded_deposits(chain, height).await {
                 Ok(unrecorded) => unrecorded.is_empty(),
-                Err(error) if memory.looks < MAX_FAILURES => {
-                    memory.looks = memory.looks.saturating_add(1);
+                Err(error) if scratch.looks < MAX_FAILURES => {
+                    scratch.looks = scratch.looks.saturating_add(1);
                     return Err(StepError::unavailable(error));
                 }
                 Err(_) => false,
@@ -60,10 +60,10 @@ impl Observer {
             if !is_recorded {
                 self.request(ObserverItem::Block(chain.network, height));
             }
-            memory.looks = 0;
-            memory.next_height = Some(height.saturating_add(1));
+            scratch.looks = 0;
+            scratch.next_height = Some(height.saturating_add(1));
         }
-        if memory.next_height <= Some(confirmed_height) {
+        if scratch.next_height <= Some(confirmed_height) {
             return Ok(Next::Continue);
         }
         Ok(Next::Wait(self.wait(reasons::awaiting_next_block(), self.settings.poll())))
@@ -101,7 +101,7 @@ impl Observer {
         &self,
         chain: &Chain,
         height: u64,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         // The item of the chain reads the block once it is final.
         let confirmations = self.custody.read(|state| chain.required_confirmations(state));
@@ -113,13 +113,13 @@ impl Observer {
             return Ok(Next::Done);
         };
         // At the first looks, the server is probably still reading the block. Later its node may have hidden the deposit.
-        if memory.looks > 1
+        if scratch.looks > 1
             && let Err(error) = self.custody.report_unread(chain.network, height).await
         {
             tracing::warn!(height, %error, "the custody server wasn't told to read a block again");
         }
         let reason = reasons::unrecorded_deposit(locator, asset.amount(*amount), address);
-        Ok(self.disagree(reason, memory))
+        Ok(self.disagree(reason, scratch))
     }
 
     /// Compares a deposit with its block, once the log calls it final. One that was credited without observers is compared
@@ -128,21 +128,21 @@ impl Observer {
         &self,
         chain: &Chain,
         id: DepositId,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let Some(deposit) = self.custody.read(|state| self.confirmed_deposit(state, chain, id))
         else {
             return Ok(Next::Done);
         };
-        if memory.confirmed_content != Some(deposit.content) {
+        if scratch.confirmed_content != Some(deposit.content) {
             if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
                 let DepositSeen { amount, asset, address, block, .. } = &deposit.seen;
                 let amount = asset.amount(*amount);
                 let reason =
                     reasons::deposit_contradicted(amount, address, block.height, objection);
-                return Ok(self.disagree(reason, memory));
+                return Ok(self.disagree(reason, scratch));
             }
-            memory.confirmed_content = Some(deposit.content);
+            scratch.confirmed_content = Some(deposit.content);
         }
         self.agree(AttestedFact::Deposit(id), deposit.content);
         // The item stays while the deposit waits, so that its block isn't read again each minute.

@@ -16,7 +16,7 @@ mod chain;
 mod deposits;
 mod transfers;
 
-use self::{balances::BalancesMemory, chain::Chain, transfers::TransferMemory};
+use self::{balances::BalancesScratch, chain::Chain, transfers::TransferScratch};
 use crate::{CustodyConnection, reasons};
 use serde::Deserialize;
 use std::{
@@ -135,7 +135,7 @@ impl fmt::Display for ObserverItem {
 
 /// What an item remembers between its steps. Each kind of item uses only some of it.
 #[derive(Default)]
-struct ObserverMemory {
+struct ObserverScratch {
     /// The number of looks in a row that found no agreement.
     looks: u32,
     /// The hash of what the log said when the chain last confirmed it.
@@ -144,8 +144,8 @@ struct ObserverMemory {
     next_height: Option<u64>,
     /// The earliest time of the next signature.
     next_signature: Timestamp,
-    transfer: Option<Box<TransferMemory>>,
-    balances: Option<Box<BalancesMemory>>,
+    transfer: Option<Box<TransferScratch>>,
+    balances: Option<Box<BalancesScratch>>,
 }
 
 impl Job for Observer {
@@ -154,7 +154,7 @@ impl Job for Observer {
     /// A node reads all of its UTXOs to find those of the wallets. Each other call has a short limit of its own.
     const STEP_TIMEOUT: Duration = Duration::from_hours(6);
     type Item = ObserverItem;
-    type Scratch = ObserverMemory;
+    type Scratch = ObserverScratch;
 
     fn items(&self) -> Vec<ObserverItem> {
         let chains = self.chains.keys().copied().map(ObserverItem::Chain);
@@ -185,20 +185,20 @@ impl Job for Observer {
     async fn step(
         &self,
         item: &ObserverItem,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         match (*item, self.chain_of(*item)) {
-            (ObserverItem::Signature, _) => self.sign(memory).await,
-            (ObserverItem::Transfer(id), chain) => self.look_at_transfer(chain, id, memory).await,
+            (ObserverItem::Signature, _) => self.sign(scratch).await,
+            (ObserverItem::Transfer(id), chain) => self.look_at_transfer(chain, id, scratch).await,
             (_, None) => Ok(Next::Done),
-            (ObserverItem::Chain(_), Some(chain)) => self.read_new_blocks(chain, memory).await,
+            (ObserverItem::Chain(_), Some(chain)) => self.read_new_blocks(chain, scratch).await,
             (ObserverItem::Block(_, height), Some(chain)) => {
-                self.look_at_block(chain, height, memory).await
+                self.look_at_block(chain, height, scratch).await
             }
             (ObserverItem::Deposit(id), Some(chain)) => {
-                self.look_at_deposit(chain, id, memory).await
+                self.look_at_deposit(chain, id, scratch).await
             }
-            (ObserverItem::Balances(_), Some(chain)) => self.compare_balances(chain, memory).await,
+            (ObserverItem::Balances(_), Some(chain)) => self.compare_balances(chain, scratch).await,
         }
     }
 }
@@ -250,16 +250,16 @@ impl Observer {
     }
 
     /// Looks again soon, and raises an alert if the log and the chain go on disagreeing.
-    fn disagree(&self, finding: Reason, memory: &mut ObserverMemory) -> Next {
-        memory.looks = memory.looks.saturating_add(1);
-        let until = after(self.custody.now(), self.settings.pause_after(memory.looks));
+    fn disagree(&self, finding: Reason, scratch: &mut ObserverScratch) -> Next {
+        scratch.looks = scratch.looks.saturating_add(1);
+        let until = after(self.custody.now(), self.settings.pause_after(scratch.looks));
         Next::Wait(finding_alert(finding).until(until).delayed(self.settings.alert_after()))
     }
 
     /// Signs the facts that the nodes have shown, unless enough others have, or the log says something else now.
-    async fn sign(&self, memory: &mut ObserverMemory) -> Result<Next, StepError> {
+    async fn sign(&self, scratch: &mut ObserverScratch) -> Result<Next, StepError> {
         let now = self.custody.now();
-        if now >= memory.next_signature {
+        if now >= scratch.next_signature {
             let contents: BTreeMap<_, _> = self.custody.read(|state| {
                 let mut unsigned = self.unsigned();
                 unsigned.retain(|fact, content| {
@@ -276,11 +276,11 @@ impl Observer {
             if contents.len() == MAX_FACTS {
                 return Ok(Next::Continue);
             }
-            memory.next_signature =
+            scratch.next_signature =
                 after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
         }
         Ok(Next::Wait(
-            StateReason::new(reasons::awaiting_next_attestation()).until(memory.next_signature),
+            StateReason::new(reasons::awaiting_next_attestation()).until(scratch.next_signature),
         ))
     }
 }

@@ -1,7 +1,7 @@
 //! Looks up the transactions of transfers. A payment that the log calls confirmed must be in its block. And the money of a
 //! payment is freed, or paid by a transaction that only time excludes, once observers see that no attempt can pay.
 
-use super::{Observer, ObserverMemory, chain::Chain};
+use super::{Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
 use std::collections::BTreeMap;
 use strongroom_chains::{DecodedTx, TransferContext};
@@ -21,7 +21,7 @@ const POLLS_PER_LOOK: u32 = 5;
 const SEARCH_DEPTH: u64 = 2_016;
 
 #[derive(Default)]
-pub(super) struct TransferMemory {
+pub(super) struct TransferScratch {
     /// The payment that the log has called confirmed. It is kept here, because where no rule requires observers, the server
     /// can finalize it at once. Then the log's state forgets its transaction.
     payment: Option<ClaimedPayment>,
@@ -63,18 +63,18 @@ impl Observer {
         &self,
         chain: Option<&Chain>,
         id: TransferId,
-        memory: &mut ObserverMemory,
+        scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
-        let transfer_memory = memory.transfer.get_or_insert_default();
+        let transfer_scratch = scratch.transfer.get_or_insert_default();
         let open_transfer = self.custody.read(|state| {
-            transfer_memory.note(state, id);
+            transfer_scratch.note(state, id);
             self.open_transfer(state, id)
         });
-        if let Some(objection) = self.objection_to_payment(transfer_memory).await? {
-            return Ok(self.disagree(objection, memory));
+        if let Some(objection) = self.objection_to_payment(transfer_scratch).await? {
+            return Ok(self.disagree(objection, scratch));
         }
         if let Some(payment) =
-            transfer_memory.payment.as_ref().filter(|_| transfer_memory.is_payment_on_chain)
+            transfer_scratch.payment.as_ref().filter(|_| transfer_scratch.is_payment_on_chain)
         {
             self.agree(AttestedFact::Paid(id), payment.content);
         }
@@ -82,14 +82,14 @@ impl Observer {
         let Some(open_transfer) = open_transfer else {
             return Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_entry())));
         };
-        let is_unpaid = memory.confirmed_content == Some(open_transfer.content)
+        let is_unpaid = scratch.confirmed_content == Some(open_transfer.content)
             || if open_transfer.must_expire {
                 have_all_ended(chain, &open_transfer).await?
             } else {
-                is_excluded(chain, &open_transfer, transfer_memory).await?
+                is_excluded(chain, &open_transfer, transfer_scratch).await?
             };
         if is_unpaid {
-            memory.confirmed_content = Some(open_transfer.content);
+            scratch.confirmed_content = Some(open_transfer.content);
             self.agree(open_transfer.fact, open_transfer.content);
         }
         let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
@@ -127,9 +127,9 @@ impl Observer {
     /// Says why the chain doesn't show a payment as the log has it. `None` if it does, or if none is confirmed.
     async fn objection_to_payment(
         &self,
-        memory: &mut TransferMemory,
+        scratch: &mut TransferScratch,
     ) -> Result<Option<Reason>, StepError> {
-        let unchecked = memory.payment.as_ref().filter(|_| !memory.is_payment_on_chain);
+        let unchecked = scratch.payment.as_ref().filter(|_| !scratch.is_payment_on_chain);
         let Some(ClaimedPayment { network, confirmed, confirmations, .. }) = unchecked else {
             return Ok(None);
         };
@@ -157,7 +157,7 @@ impl Observer {
                 reasons::block_unconfirmed(*confirmations)
             }
             TransactionStatus::InBlock(_) => {
-                memory.is_payment_on_chain = true;
+                scratch.is_payment_on_chain = true;
                 return Ok(None);
             }
         };
@@ -165,7 +165,7 @@ impl Observer {
     }
 }
 
-impl TransferMemory {
+impl TransferScratch {
     /// Notes the payment that the log calls confirmed, or that a reorg has undone it.
     fn note(&mut self, state: &State, id: TransferId) {
         let payment = claimed_payment(state, id);
@@ -194,17 +194,17 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
 async fn is_excluded(
     chain: &Chain,
     transfer: &OpenTransfer,
-    memory: &mut TransferMemory,
+    scratch: &mut TransferScratch,
 ) -> Result<bool, StepError> {
     if transfer.unpaying_transactions.is_empty() {
         return Ok(false);
     }
     // A search without an index is expensive, and finds nothing new without a new block.
     let tip = chain.tip_height().await?;
-    if memory.last_look == Some((transfer.content, transfer.unpaying_transactions.len(), tip)) {
+    if scratch.last_look == Some((transfer.content, transfer.unpaying_transactions.len(), tip)) {
         return Ok(false);
     }
-    let since = memory.absent_until.unwrap_or(tip.saturating_sub(SEARCH_DEPTH));
+    let since = scratch.absent_until.unwrap_or(tip.saturating_sub(SEARCH_DEPTH));
     let mut confirmations = None;
     for (transaction, purpose) in &transfer.unpaying_transactions {
         if let TransactionStatus::InBlock(block) = chain.node.status(transaction, since).await?
@@ -213,9 +213,9 @@ async fn is_excluded(
             confirmations = Some(block.confirmations);
         }
     }
-    memory.last_look = Some((transfer.content, transfer.unpaying_transactions.len(), tip));
+    scratch.last_look = Some((transfer.content, transfer.unpaying_transactions.len(), tip));
     if confirmations.is_none() {
-        memory.absent_until = Some(tip);
+        scratch.absent_until = Some(tip);
     }
     Ok(confirmations >= Some(transfer.finalized_after))
 }

@@ -43,7 +43,7 @@ pub(crate) fn backtest(
         // The newest price of that time counts.
         priced: None,
         refills: *refills,
-        facts: PolicyContext {
+        context: PolicyContext {
             groups: &groups,
             destinations_since: &since,
             usage: &before.usage,

@@ -68,7 +68,7 @@ pub(super) fn each_row(config: &Config, mut each: impl FnMut(&RawRow) -> Result<
 
 /// Returns the state at the end of the log.
 pub(super) fn state(config: &Config) -> Result<State> {
-    walk(config, |_, _, _| Ok(())).map(|audited| audited.state().clone())
+    walk(config, |_, _, _| Ok(())).map(|verified| verified.state().clone())
 }
 
 /// Verifies the log, and calls `each` with every entry, the state before it, and who caused it.

@@ -59,7 +59,7 @@ impl PolicyAndLog {
         let policy = read_policy(&self.policy, 1)?;
         let mut requests = 0_u64;
         let mut differing = 0_u64;
-        let audited = log::walk(&self.config.read()?, |before, recorded, _| {
+        let verified = log::walk(&self.config.read()?, |before, recorded, _| {
             let Some(result) = backtest(&policy, before, recorded) else { return Ok(()) };
             requests += 1;
             if result.differences.is_empty() {
@@ -70,7 +70,7 @@ impl PolicyAndLog {
         })?;
         say.text(&format!(
             "{differing} of {requests} requests up to entry {} would have gone another way\n",
-            audited.head().position
+            verified.head().position
         ))
     }
 }

@@ -89,13 +89,13 @@ impl ReportExport {
         check_output_directory(&self.out)?;
         let period = Period { from: self.from, to: self.to };
         let mut evidence = AuditEvidence::new(period).map_err(not_written)?;
-        let audited = walk(&config, |_, recorded, actor| {
+        let verified = walk(&config, |_, recorded, actor| {
             evidence.push(recorded, actor).map_err(not_written)
         })?;
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(not_written)?;
         let digest = report.write(&self.out).map_err(not_written)?;
-        let text = approval_message::evidence(audited.state().governance.in_force()?.log, digest);
+        let text = approval_message::evidence(verified.state().governance.in_force()?.log, digest);
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;

@@ -112,12 +112,12 @@ fn log_keys(config: &Config) -> Result<OpenLogKeys> {
 fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let keys = log_keys(config)?;
     let mut owed = EpochClaims::default();
-    let audited = walk(config, |before, recorded, _| {
+    let verified = walk(config, |before, recorded, _| {
         owed.note(before, recorded);
         Ok(())
     })?;
-    let governance = audited.state().governance.in_force()?;
-    let reserves = &audited.state().reserves;
+    let governance = verified.state().governance.in_force()?;
+    let reserves = &verified.state().reserves;
     let open = reserves.open().filter(|open| !open.trees.is_empty());
     let (Some(open), Some((facts, claims))) = (open, owed.found()) else {
         let reason = "no proof is open whose liabilities are committed: see \

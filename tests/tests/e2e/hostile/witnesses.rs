@@ -173,9 +173,9 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
 
 /// A certificate that two of the quorum sign, to continue the log from the end of `ledger`.
 pub(super) fn certificate(ledger: &TestLedger, abandoned: Head) -> LogRolledBack {
-    let standing = ledger.state.governance.in_force().unwrap();
-    let log = standing.log;
-    let number = standing.rollbacks + 1;
+    let active_governance = ledger.state.governance.in_force().unwrap();
+    let log = active_governance.log;
+    let number = active_governance.rollbacks + 1;
     let rollback = Rollback { log, number, abandoned, from: ledger.head() };
     rollback_certificate(rollback, &[ANN, BEN])
 }

@@ -114,10 +114,10 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
             let tip = client.tip().await.unwrap();
             let tokens = Tokens::default();
             let items = NftCandidates::new();
-            let holdings = match client.look_up(&outpoints).await.unwrap() {
-                Some(holdings) => holdings,
+            let on_chain_balances = match client.look_up(&outpoints).await.unwrap() {
+                Some(on_chain_balances) => on_chain_balances,
                 None => client
-                    .holdings(ScanScope {
+                    .on_chain_balances(ScanScope {
                         addresses: &ours,
                         tokens: &tokens,
                         items: &items,
@@ -127,8 +127,8 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
                     .unwrap()
                     .unwrap(),
             };
-            assert_eq!(holdings.at, tip);
-            holdings.held
+            assert_eq!(on_chain_balances.at, tip);
+            on_chain_balances.held
         };
         let expected = OnChainBalance {
             address: ours[0].clone(),

@@ -54,8 +54,8 @@ async fn outputs_with_cashtokens_are_ignored() {
     let [arrival] = arrivals.as_slice() else { panic!("{arrivals:?}") };
     assert_eq!((&arrival.locator, arrival.amount), (&format!("{paid}:0"), Amount::new(20_000)));
     let items = NftCandidates::new();
-    let holdings = client
-        .holdings(ScanScope {
+    let on_chain_balances = client
+        .on_chain_balances(ScanScope {
             addresses: &[ours],
             tokens: &tokens,
             items: &items,
@@ -64,8 +64,8 @@ async fn outputs_with_cashtokens_are_ignored() {
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(holdings.at, tip);
-    let [held] = holdings.held.as_slice() else { panic!("{holdings:?}") };
+    assert_eq!(on_chain_balances.at, tip);
+    let [held] = on_chain_balances.held.as_slice() else { panic!("{on_chain_balances:?}") };
     assert_eq!(held.outpoint, Some(OutPoint { txid: paid.into(), vout: 0 }));
 }
 

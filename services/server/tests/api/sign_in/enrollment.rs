@@ -20,14 +20,14 @@ async fn an_invitation_enrolls_a_passkey_once_and_the_passkey_signs_in() {
     for part in ["; HttpOnly", "; SameSite=Strict", "; Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
     }
-    let welcome = ada.enter(reply);
-    assert_eq!(welcome["recovery_codes"].as_array().unwrap().len(), 10);
+    let enrolled_session = ada.enter(reply);
+    assert_eq!(enrolled_session["recovery_codes"].as_array().unwrap().len(), 10);
     assert_eq!(
-        (&welcome["method"], welcome["stepped_up_at"].is_string()),
+        (&enrolled_session["method"], enrolled_session["stepped_up_at"].is_string()),
         (&json!("passkey"), true)
     );
     let me = ada.get("/me").await.good();
-    assert_eq!((&me["via"], &me["user"]), (&json!("session"), &welcome["user"]));
+    assert_eq!((&me["via"], &me["user"]), (&json!("session"), &enrolled_session["user"]));
     assert_eq!(me["token"], Value::Null);
     // A second attempt, from the beginning or from the middle.
     ada.by_invitation(&invitation).await.is_problem(403, "invitation-refused");

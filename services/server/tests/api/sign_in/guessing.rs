@@ -19,8 +19,9 @@ async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    let welcome = ada.enter(reply);
-    let code = |place: usize| welcome["recovery_codes"][place].as_str().unwrap().to_lowercase();
+    let enrolled_session = ada.enter(reply);
+    let code =
+        |place: usize| enrolled_session["recovery_codes"][place].as_str().unwrap().to_lowercase();
     let mut other = Browser::new(&server);
     let reply = other.by_recovery_code("ada", &code(3)).await;
     let session = other.enter(reply);
@@ -47,14 +48,14 @@ async fn guessing_attackers_cannot_lock_users_out() {
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    let welcome = ada.enter(reply);
+    let enrolled_session = ada.enter(reply);
     let mut attacker = Browser::new(&server);
     attacker.address = "198.51.100.9";
     for _ in 0..25 {
         let wrong = attacker.by_recovery_code("ada", "0000-0000-0000-0000").await;
         wrong.is_problem(401, "sign-in-refused");
     }
-    let code = welcome["recovery_codes"][0].as_str().unwrap();
+    let code = enrolled_session["recovery_codes"][0].as_str().unwrap();
     ada.by_recovery_code("ada", code).await.good();
     ada.sign_in("ada").await.good();
     server.stop().await;

@@ -74,7 +74,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     let (server, url) = serve(&home).await;
     let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
     let reply = ada.enroll_passkey(&invitation, name).await;
-    let welcome = ada.enter(reply);
+    let enrolled_session = ada.enter(reply);
     let mut canaries = vec![invitation, of_bob.clone()];
     let mut note = |browser: &Browser| {
         // What precedes the dot is the user's id.
@@ -84,7 +84,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     note(&ada);
     let guess = "not the code of any user";
     ada.by_recovery_code(name, guess).await.is_problem(401, "sign-in-refused");
-    let code = welcome["recovery_codes"][0].as_str().unwrap();
+    let code = enrolled_session["recovery_codes"][0].as_str().unwrap();
     let reply = ada.by_recovery_code(name, code).await;
     ada.enter(reply);
     note(&ada);
@@ -97,7 +97,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     note(&bob);
     drop(server);
     canaries.push(guess.to_owned());
-    for codes in welcome["recovery_codes"].as_array().unwrap() {
+    for codes in enrolled_session["recovery_codes"].as_array().unwrap() {
         let code = codes.as_str().unwrap();
         canaries.extend([code.to_owned(), code.replace('-', "")]);
     }

@@ -70,22 +70,22 @@ impl Signers {
         let able_signers = self.able_signers(key);
         let able: Vec<_> =
             participants.iter().copied().filter(|id| able_signers.contains(id)).collect();
-        self.turns().entry(key).or_default().choose(&able, threshold)
+        self.selection().entry(key).or_default().choose(&able, threshold)
     }
 
     /// Remembers that these signers gave no signature, and which of them may be the reason.
     pub fn failed(&self, key: KeyId, signers: &[SignerId], suspects: &BTreeSet<SignerId>) {
         if !suspects.is_empty() {
-            self.turns().entry(key).or_default().failed(signers, suspects);
+            self.selection().entry(key).or_default().failed(signers, suspects);
         }
     }
 
     pub fn signed(&self, key: KeyId, signers: &[SignerId]) {
-        self.turns().entry(key).or_default().signed(signers);
+        self.selection().entry(key).or_default().signed(signers);
     }
 
-    fn turns(&self) -> MutexGuard<'_, BTreeMap<KeyId, SignerSelection>> {
-        self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    fn selection(&self) -> MutexGuard<'_, BTreeMap<KeyId, SignerSelection>> {
+        self.0.selection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -101,17 +101,17 @@ mod tests {
     #[test]
     fn the_signer_that_failed_last_is_chosen_last_until_it_signs() {
         let participants = signers(3);
-        let mut turns = SignerSelection::default();
-        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[..2]);
-        turns.failed(&participants[..2], &[participants[0]].into());
-        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[1..]);
-        turns.failed(&participants[1..], &[participants[1]].into());
-        assert_eq!(turns.choose(&participants, 2).unwrap(), [participants[0], participants[2]]);
+        let mut selection = SignerSelection::default();
+        assert_eq!(selection.choose(&participants, 2).unwrap(), participants[..2]);
+        selection.failed(&participants[..2], &[participants[0]].into());
+        assert_eq!(selection.choose(&participants, 2).unwrap(), participants[1..]);
+        selection.failed(&participants[1..], &[participants[1]].into());
+        assert_eq!(selection.choose(&participants, 2).unwrap(), [participants[0], participants[2]]);
         // No other participant is left.
-        assert_eq!(turns.choose(&participants[..2], 2).unwrap(), participants[..2]);
-        assert_eq!(turns.choose(&participants[..1], 2), None);
-        turns.signed(&[participants[1], participants[2]]);
-        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[1..]);
+        assert_eq!(selection.choose(&participants[..2], 2).unwrap(), participants[..2]);
+        assert_eq!(selection.choose(&participants[..1], 2), None);
+        selection.signed(&[participants[1], participants[2]]);
+        assert_eq!(selection.choose(&participants, 2).unwrap(), participants[1..]);
     }
 
     /// Up to `threshold - 1` signers spoil every session that they are in, and nothing shows which
@@ -121,14 +121,14 @@ mod tests {
         for (count, threshold) in [(3, 2), (5, 3), (7, 4)] {
             let participants = signers(count);
             for cheats in subsets(&participants, threshold - 1) {
-                let mut turns = SignerSelection::default();
+                let mut selection = SignerSelection::default();
                 let mut sessions = 0;
                 loop {
-                    let chosen = turns.choose(&participants, threshold).unwrap();
+                    let chosen = selection.choose(&participants, threshold).unwrap();
                     if chosen.iter().all(|id| !cheats.contains(id)) {
                         break;
                     }
-                    turns.failed(&chosen, &chosen.iter().copied().collect());
+                    selection.failed(&chosen, &chosen.iter().copied().collect());
                     sessions += 1;
                     assert!(sessions <= 35, "{cheats:?} of {count}");
                 }

@@ -53,13 +53,13 @@ impl Signers {
     }
 
     /// Returns the figures of the signers that are connected.
-    pub fn figures(&self) -> BTreeMap<SignerId, SignerStats> {
-        let figures = self.0.peers.iter().filter_map(|(signer, peer)| {
+    pub fn stats(&self) -> BTreeMap<SignerId, SignerStats> {
+        let stats = self.0.peers.iter().filter_map(|(signer, peer)| {
             let connection = peer.connection.borrow().clone();
             let SignerConnection::Connected { link, .. } = connection else { return None };
-            Some((*signer, link.figures()?))
+            Some((*signer, link.stats()?))
         });
-        figures.collect()
+        stats.collect()
     }
 
     /// Refuses a protocol version unless this server and each signer that it can ask know it, because one that doesn't would stop.
@@ -68,14 +68,14 @@ impl Signers {
         if protocol_version > NEWEST_PROTOCOL_VERSION {
             return Err(UnknownProtocolVersion(protocol_version).into());
         }
-        let figures = self.figures();
+        let stats = self.stats();
         self.0.bus.read(|state| {
             for (id, enrollment) in &state.governance.in_force()?.signers {
                 if enrollment.is_offline() || check_trusted(state, [id]).is_err() {
                     continue;
                 }
-                let reason = match figures.get(id) {
-                    Some(figures) if figures.protocol_version >= protocol_version => continue,
+                let reason = match stats.get(id) {
+                    Some(stats) if stats.protocol_version >= protocol_version => continue,
                     Some(_) => reasons::signer_too_old_for_protocol(*id, protocol_version),
                     None => reasons::signer_protocol_version_unknown(*id),
                 };
@@ -125,8 +125,8 @@ mod tests {
 
     #[test]
     fn a_signer_cannot_add_metrics_with_its_version() {
-        let figures = SignerStats::new("1.0-rc+2\"} 1\nup 0", 1, None);
-        assert_eq!(figures.version, "1.0-rc+21up0");
+        let stats = SignerStats::new("1.0-rc+2\"} 1\nup 0", 1, None);
+        assert_eq!(stats.version, "1.0-rc+21up0");
         assert_eq!(SignerStats::new(&"9".repeat(999), 1, None).version.len(), MAX_VERSION_CHARS);
     }
 }
